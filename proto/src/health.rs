@@ -48,6 +48,8 @@ kinds! {
     Link = "link",
     ReadLease = "read_lease",
     Stall = "stall",
+    Port = "port",
+    Frozen = "frozen",
     Operation = "operation_failed",
     Version = "version",
     Certificate = "certificate",
@@ -66,7 +68,14 @@ impl Kind {
         remedy: impl Into<String>,
     ) -> Condition {
         let (kind, subject) = (self.name().to_owned(), subject.to_owned());
-        Condition { kind, severity: severity.into(), subject, detail: detail.into(), remedy: remedy.into(), age_ms: 0 }
+        Condition {
+            kind,
+            severity: severity.into(),
+            subject,
+            detail: detail.into(),
+            remedy: remedy.into(),
+            ..Condition::default()
+        }
     }
 }
 
@@ -95,4 +104,17 @@ impl Severity {
 pub fn of_log(subject: &str, lost_lines: u64) -> Option<Condition> {
     let detail = format!("{lost_lines} lines could not be written to the log");
     (lost_lines > 0).then(|| Kind::Log.found(Severity::Warning, subject, detail, "free or repair the disk of the log"))
+}
+
+impl Condition {
+    /// Whether it is of a kind.
+    pub fn is(&self, kind: Kind) -> bool {
+        self.kind == kind.name()
+    }
+
+    /// With the ranks whose fault it is, or follows from.
+    #[must_use]
+    pub fn of_ranks(self, ranks: impl IntoIterator<Item = u32>) -> Condition {
+        Condition { ranks: std::collections::BTreeSet::from_iter(ranks).into_iter().collect(), ..self }
+    }
 }

@@ -185,6 +185,13 @@ impl Losses {
         self.containers.contains_key(&cont)
     }
 
+    /// Whether a container may have frozen groups although its classes tolerate so many failures.
+    pub fn exceeds(&self, map: &PoolMap, cont: Uuid, tolerated: u32) -> bool {
+        let outages =
+            self.containers.get(&cont).filter(|it| it.running(map).is_none()).and_then(|it| self.prepare(map, it).ok());
+        outages.into_iter().flatten().any(|outage| outage.away > tolerated)
+    }
+
     /// Whether all groups of a container are frozen, and stay so for now.
     pub fn excludes(&self, map: &PoolMap, cont: Uuid) -> bool {
         let is_whole = |it: &Affected| it.outages.iter().any(|(_, scope)| *scope == Scope::All);

@@ -40,6 +40,7 @@ answers!(
     mgmt::PoolDrainResp,
     mgmt::PoolExtendResp,
     mgmt::PoolReintResp,
+    mgmt::OkToStopResp,
     mgmt::PoolResizeResp,
     ctl::SetLogMasksResp,
     ctl::BioHealthResp,

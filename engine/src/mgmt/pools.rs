@@ -58,6 +58,7 @@ pool_calls!(
     ContSetOwnerReq: pool_id,
     PoolSelfHealEvalReq: id,
     PoolUpgradeReq: id,
+    PoolOkToStopReq: id,
     PoolResizeReq: id,
     PoolRetireReq: id,
 );
@@ -77,6 +78,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Option<
         Method::PoolRebuildStop => route::<mgmt::PoolRebuildStopReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolSelfHealEval => route::<mgmt::PoolSelfHealEvalReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolUpgrade => route::<mgmt::PoolUpgradeReq, mgmt::DaosResp>(service, method, body).await,
+        Method::PoolOkToStop => route::<mgmt::PoolOkToStopReq, mgmt::OkToStopResp>(service, method, body).await,
         Method::PoolResize => route::<mgmt::PoolResizeReq, mgmt::PoolResizeResp>(service, method, body).await,
         Method::PoolRetire => route::<mgmt::PoolRetireReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolReint => route::<mgmt::PoolReintReq, mgmt::PoolReintResp>(service, method, body).await,
@@ -160,6 +162,7 @@ fn may_repeat(method: Method) -> bool {
         method,
         Method::PoolEvict
             | Method::PoolUpgrade
+            | Method::PoolOkToStop
             | Method::PoolResize
             | Method::PoolRetire
             | Method::PoolQuery
@@ -208,6 +211,7 @@ pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Re
         Method::PoolReint => here!(mgmt::PoolReintReq, pool_extend::reintegrate),
         Method::PoolSelfHealEval => here!(mgmt::PoolSelfHealEvalReq, evaluate_self_heal),
         Method::PoolUpgrade => here!(mgmt::PoolUpgradeReq, upgrade),
+        Method::PoolOkToStop => here!(mgmt::PoolOkToStopReq, ok_to_stop),
         Method::PoolResize => here!(mgmt::PoolResizeReq, pool_extend::resize),
         Method::PoolRetire => here!(mgmt::PoolRetireReq, retire),
         Method::PoolQuery => here!(mgmt::PoolQueryReq, pool_view::query),
@@ -299,6 +303,20 @@ async fn upgrade(service: Rc<Service>, pool: Rc<PoolService>, request: mgmt::Poo
 async fn retire(_: Rc<Service>, pool: Rc<PoolService>, request: mgmt::PoolRetireReq) -> Result<mgmt::DaosResp> {
     pool.db.change(vec![Retired(request.ranks.into_iter().map(Rank).collect()).change()?])?;
     Ok(mgmt::DaosResp::default())
+}
+
+async fn ok_to_stop(
+    service: Rc<Service>,
+    pool: Rc<PoolService>,
+    request: mgmt::PoolOkToStopReq,
+) -> Result<mgmt::OkToStopResp> {
+    let going = Vec::from_iter(request.ranks.iter().copied().map(Rank));
+    let is_down = |rank: Rank| request.down_ranks.contains(&rank.0) || service.cluster.check_up(rank).is_err();
+    let mut obstacles = pool.pool_map.obstacles_to_stop(&going, is_down)?;
+    obstacles.extend(pool.pool_map.obstacle_to_removal(&going).filter(|_| request.remove));
+    let map = pool.db.map();
+    let has_shards = |rank: &u32| map.targets_of(Rank(*rank)).iter().any(|it| it.state.takes_part());
+    Ok(mgmt::OkToStopResp { status: 0, obstacles, ranks: request.ranks.into_iter().filter(has_shards).collect() })
 }
 
 async fn evaluate_self_heal(

@@ -19,6 +19,8 @@ pub enum Kind {
     ServiceReplica,
     /// A pool service's store is full, or nearly.
     ServiceSpace,
+    /// Large messages don't get through to a target.
+    Port,
     /// What an administrator has ordered has failed.
     Operation,
 }

@@ -128,6 +128,16 @@ impl MapService {
                     remedy,
                 ));
             }
+            if !unclean.contains(&uuid)
+                && state.map.as_ref().is_some_and(|map| state.losses.exceeds(map, uuid, cont.factor().max(1)))
+            {
+                let detail = "more hosts have failed at once than its rd_fac: objects that have lost too many shards can't be used";
+                let remedy = format!(
+                    "bring them back, or go on without them: `daos container set-prop {pool} {} status:healthy`",
+                    name()
+                );
+                found.push(Kind::Frozen.found(Warning, &subject(), detail, remedy));
+            }
             if state.lost.epochs(uuid).next().is_some() {
                 let remedy = format!(
                     "restore or remove what `daos container list-lost {pool} {0}` names, then `daos container forget-lost {pool} {0}`",

@@ -8,6 +8,7 @@ mod future_times;
 mod invariants;
 mod leases;
 mod lost;
+mod ok_to_stop;
 mod partitions;
 pub(crate) mod publish;
 pub(crate) mod rebuild;

@@ -44,6 +44,7 @@ const RIGHTS: &[(&str, &[Component], Weight)] = &[
     ("/mgmt.MgmtSvc/SystemStop", &[Admin], Change),
     ("/mgmt.MgmtSvc/SystemExclude", &[Admin], Change),
     ("/mgmt.MgmtSvc/SystemDrain", &[Admin], Change),
+    ("/mgmt.MgmtSvc/SystemOkToStop", &[Admin], Routine),
     ("/mgmt.MgmtSvc/SystemRebuildManage", &[Admin], Change),
     ("/mgmt.MgmtSvc/SystemSelfHealEval", &[Admin], Change),
     ("/mgmt.MgmtSvc/SystemCleanup", &[Admin, Agent], Change),

@@ -51,9 +51,13 @@ pub(super) fn diagnose(replicas: &[String], answers: &Answers) -> Vec<Condition>
     let engines = reports().flat_map(|it| &it.engines).map(|it| (it.rank, it)).collect();
     let evidence = Evidence { answers, view, engines };
     let mut found: Vec<Condition> = evidence.engines.values().flat_map(|it| it.conditions.clone()).collect();
-    found.extend(answers.iter().flat_map(|(host, answer)| of_host(host, answer, replicas)));
+    for (host, answer) in answers {
+        let ranks = view.members.iter().filter(|it| it.host == *host && answer.is_err()).map(|it| it.rank);
+        let own = of_host(host, answer, replicas).into_iter();
+        found.extend(own.map(|it| if it.ranks.is_empty() { it.of_ranks(ranks.clone()) } else { it }));
+    }
     found.extend(evidence.of_management(replicas));
-    found.extend(view.members.iter().filter_map(|member| evidence.of_member(member)));
+    found.extend(view.members.iter().filter_map(|member| Some(evidence.of_member(member)?.of_ranks([member.rank]))));
     found.extend(view.pools.iter().filter_map(|pool| evidence.of_pool(pool)));
     found.extend(of_clocks(answers));
     let servers =

@@ -19,6 +19,7 @@ mod erase;
 mod exclude;
 mod heal;
 pub mod join;
+mod ok_to_stop;
 mod pool;
 mod pool_ops;
 pub mod pool_size;

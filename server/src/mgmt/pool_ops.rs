@@ -11,10 +11,10 @@ use daos_proto::mgmt::system_cleanup_resp::CleanupResult;
 use daos_proto::mgmt::{
     AclResp, ContSetOwnerReq, DaosResp, DeleteAclReq, GetAclReq, ListContReq, ListContResp, ListPoolsReq,
     ListPoolsResp, ModifyAclReq, PoolDrainReq, PoolDrainResp, PoolEvictReq, PoolEvictResp, PoolExcludeReq,
-    PoolExcludeResp, PoolExtendReq, PoolGetPropReq, PoolGetPropResp, PoolProperty, PoolQueryReq, PoolQueryResp,
-    PoolQueryTargetReq, PoolQueryTargetResp, PoolRebuildStartReq, PoolRebuildStopReq, PoolReintReq, PoolReintResp,
-    PoolResizeReq, PoolRetireReq, PoolSelfHealEvalReq, PoolServiceState, PoolSetPropReq, PoolSetPropResp,
-    PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
+    PoolExcludeResp, PoolExtendReq, PoolGetPropReq, PoolGetPropResp, PoolOkToStopReq, PoolProperty, PoolQueryReq,
+    PoolQueryResp, PoolQueryTargetReq, PoolQueryTargetResp, PoolRebuildStartReq, PoolRebuildStopReq, PoolReintReq,
+    PoolReintResp, PoolResizeReq, PoolRetireReq, PoolSelfHealEvalReq, PoolServiceState, PoolSetPropReq,
+    PoolSetPropResp, PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +61,7 @@ pool_requests! {
     ContSetOwnerReq: pool_id;
     PoolSelfHealEvalReq: id;
     PoolUpgradeReq: id;
+    PoolOkToStopReq: id;
     PoolResizeReq: id;
     PoolRetireReq: id;
 }

@@ -176,6 +176,10 @@ impl MgmtSvc for Mgmt {
         self.answer(self.pools.system_drain(request.get_ref()).await)
     }
 
+    async fn system_ok_to_stop(&self, request: Request<SystemOkToStopReq>) -> Result<Response<OkToStopResp>, Status> {
+        self.answer(self.pools.ok_to_stop(request.get_ref()).await)
+    }
+
     async fn system_rebuild_manage(
         &self,
         request: Request<SystemRebuildManageReq>,

@@ -129,6 +129,8 @@ enum Storage {
 enum System {
     /// Show what is wrong, since when, and what mends it; fails unless the system is healthy
     Health(health::Health),
+    /// Tell whether ranks can be stopped or removed without costing data or a quorum; fails if not
+    OkToStop(system_drain::OkToStop),
     /// Show which server leads the management service
     LeaderQuery(system::LeaderQuery),
     /// Show the members of the system
@@ -323,6 +325,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<Outcome> {
         Command::Storage(Storage::Add(command)) => command.run(context).await,
         Command::Storage(Storage::Led(command)) => command.run(context).await,
         Command::System(System::Health(command)) => command.run(context).await,
+        Command::System(System::OkToStop(command)) => command.run(context).await,
         Command::System(System::LeaderQuery(command)) => command.run(context).await,
         Command::System(System::Query(command)) => command.run(context).await,
         Command::System(System::Stop(command)) => command.run(context).await,

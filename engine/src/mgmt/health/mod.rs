@@ -69,6 +69,7 @@ fn raised(active: Active, rank: Rank) -> Condition {
         conditions::Kind::ReadLease => Kind::ReadLease,
         conditions::Kind::ServiceReplica => Kind::ServiceReplica,
         conditions::Kind::ServiceSpace => Kind::ServiceSpace,
+        conditions::Kind::Port => Kind::Port,
         conditions::Kind::Operation => Kind::Operation,
     };
     let severity = match severity {
