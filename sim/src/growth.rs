@@ -3,7 +3,7 @@
 //!
 //! Every message takes [`DELAY`], so time divided by it is the number of rounds: of messages that had to wait for each
 //! other, and of whatever else the step waited for. Messages and bytes are counted by the network, by who sends them;
-//! those of SWIM, which never rests, are among them (the step "rest", ten seconds long, is nothing else).
+//! those of SWIM and the probes of ports are among them (the step "rest", ten seconds long, is nothing else).
 //!
 //! The management service is on the host of rank 0 and tells only that rank of changes, at the pace of daos_server; a rank that
 //! joins gets the map from its own daos_server. Engines have one target each, and their files lie in the directory for temporary files: 16 MiB
@@ -167,7 +167,8 @@ impl Growth<'_> {
         };
         self.step("start", start).await?;
         drop(services);
-        world.sleep(Duration::from_secs(5)).await;
+        // Until the first probes of the ports are over.
+        world.sleep(Duration::from_secs(6)).await;
 
         let last = world.engines() - 1;
         world.kill(last);

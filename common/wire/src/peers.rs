@@ -80,3 +80,12 @@ pub struct LeaseReply {
     /// It holds for targets that have at least this version of the pool map.
     pub map_version: u32,
 }
+
+/// Tells an engine that large probes of its targets keep failing, while those of another engine work.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FailedProbes {
+    /// The engine that has probed.
+    pub from: Rank,
+    /// Targets of the receiver.
+    pub targets: Vec<u32>,
+}

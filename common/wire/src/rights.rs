@@ -39,7 +39,7 @@ impl Opcode {
             | PoolReplicas => Right::Engine,
             PoolShardReport | TargetInspect | TargetRenew | TargetUpgrade | TargetCreateUpgraded => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolLost | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
-            ClockRead | LinkProbe | Detour | PoolLease => Right::Engine,
+            ClockRead | LinkProbe | ProbesFailed | Detour | PoolLease => Right::Engine,
             PoolTargetFull | ObjRegister | TargetGrow => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage
             | ContClaimsQuery => Right::Engine,

@@ -16,7 +16,7 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 /// A formatted device: superblock, table of blobs, clusters. `Send + Sync`; shared by the engine's threads.
@@ -62,6 +62,11 @@ impl Device {
         self.shared.health.watch(period, timeout);
     }
 
+    /// How long a request has lately taken, by [`Device::watch`] with this period and by [`Device::probe`]. A single pause doesn't count.
+    pub fn latency(&self, period: Duration) -> Duration {
+        self.shared.health.latency(period)
+    }
+
     /// Unlocks it if it is offline and has answered all abandoned requests; whether it did.
     pub fn release(&self) -> bool {
         self.offline().is_some() && self.shared.health.is_quiet() && self.shared.medium.unlock().is_ok()
@@ -77,7 +82,10 @@ impl Device {
     /// # Errors
     /// `IO`; `DF_INVAL`: it was overwritten or truncated; `TIMEDOUT`: a stalled emulated disk.
     pub fn probe(&self) -> Result<()> {
-        match self.shared.watched(Class::Background, read_superblock)?.uuid == self.uuid() {
+        let began = Instant::now();
+        let superblock = self.shared.watched(Class::Background, read_superblock)?;
+        self.shared.health.note_probe(began.elapsed());
+        match superblock.uuid == self.uuid() {
             true => Ok(()),
             false => Err(Der::DF_INVAL.err("it has the superblock of another device")),
         }

@@ -3,6 +3,7 @@
 //! Offline is final for an open device and all its blob handles; it comes back by being opened again. A request is counted before
 //! it looks at that state, so once an offline device has no request outstanding it never gets another.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -13,6 +14,11 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(16);
 pub(crate) const RETRIES: u32 = 7;
 /// After so many timeouts a request counts as lost, even if the device completes others.
 const LOST_AFTER: u32 = 3;
+/// Ticks of the watchdog, and probes, by which latency is judged.
+const LATENCY_TICKS: usize = 30;
+const LATENCY_PROBES: usize = 4;
+/// No queue of a sound device makes every probe wait so long.
+const QUEUEING_MAX: Duration = Duration::from_secs(1);
 
 /// What went wrong with a device since it was opened.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -43,6 +49,8 @@ const CLASSES: [Class; 4] = [Class::Read, Class::Write, Class::Durable, Class::B
 struct Progress {
     ended: u64,
     stalled: Duration,
+    /// For each of the last ticks: whether requests were outstanding, and how many had ended.
+    recent: VecDeque<(bool, u64)>,
 }
 
 /// Shared by all threads.
@@ -59,6 +67,7 @@ pub(crate) struct Health {
     begun: [AtomicU64; CLASSES.len()],
     ended: [AtomicU64; CLASSES.len()],
     longest_wait_ms: AtomicU64,
+    probes: Mutex<VecDeque<Duration>>,
     progress: Mutex<[Progress; CLASSES.len()]>,
 }
 
@@ -136,6 +145,30 @@ impl Health {
         self.longest_wait_ms.fetch_max(wait.as_millis() as u64, Ordering::Relaxed);
     }
 
+    pub(crate) fn note_probe(&self, took: Duration) {
+        let mut probes = self.probes.lock().unwrap_or_else(PoisonError::into_inner);
+        probes.truncate(LATENCY_PROBES - 1);
+        probes.push_front(took);
+    }
+
+    /// See [`crate::Device::latency`]. A busy device is judged by its time for each request, which a deep queue doesn't raise.
+    pub(crate) fn latency(&self, period: Duration) -> Duration {
+        let service_time = |progress: &Progress| {
+            let busy = progress.recent.iter().filter(|(is_busy, _)| *is_busy).count();
+            let ended = progress.recent.front()?.1 - progress.recent.back()?.1;
+            (2 * busy >= LATENCY_TICKS).then(|| (period * busy as u32).div_f64(ended.max(1) as f64))
+        };
+        let progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let busy = progress[..Class::Background as usize].iter().filter_map(service_time).max();
+        let probes = self.probes.lock().unwrap_or_else(PoisonError::into_inner);
+        let probed = probes
+            .iter()
+            .copied()
+            .min()
+            .filter(|it| probes.len() == LATENCY_PROBES && (busy.is_none() || *it >= QUEUEING_MAX));
+        busy.max(probed).unwrap_or_default()
+    }
+
     /// One tick of the watchdog. It adds up periods instead of reading a clock, so a suspended process sees no stall.
     pub(crate) fn watch(&self, period: Duration, timeout: Duration) {
         let ended = self.ended.each_ref().map(|count| count.load(Ordering::SeqCst));
@@ -143,7 +176,10 @@ impl Health {
         for (class, progress) in CLASSES.into_iter().zip(progress.iter_mut()) {
             let ended = if class == Class::Background { ended.iter().sum() } else { ended[class as usize] };
             let is_stuck = ended == progress.ended && self.outstanding(class) > 0;
-            *progress = Progress { ended, stalled: if is_stuck { progress.stalled + period } else { Duration::ZERO } };
+            (progress.ended, progress.stalled) =
+                (ended, if is_stuck { progress.stalled + period } else { Duration::ZERO });
+            progress.recent.truncate(LATENCY_TICKS - 1);
+            progress.recent.push_front((self.outstanding(class) > 0, ended));
             if progress.stalled > timeout {
                 self.take_offline(format!("it has not answered for {timeout:?}"));
             }

@@ -83,6 +83,9 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
         match opcode {
             Opcode::ClockRead => encode(Ok(service.cluster.tell_clock())),
             Opcode::LinkProbe => encode(wire::decode(&body).map(|probe| service.cluster.hear_link_probe(probe))),
+            Opcode::ProbesFailed => {
+                encode(wire::decode(&body).map(|report| service.cluster.hear_failed_probes(report)))
+            }
             Opcode::Detour => service.cluster.pass_on(wire::decode(&body)?).await,
             Opcode::RankInfo => encode(service.node.rank_info(&wire::decode(&body)?)),
             Opcode::GroupMap => encode(Ok(service.cluster.learn_group(wire::decode(&body)?))),

@@ -24,6 +24,9 @@ const ROUND: Duration = Duration::from_secs(1);
 const ROUNDS: u32 = 3;
 /// Engines that are tried as a detour in one round.
 const HELPERS: usize = 3;
+/// A link flaps if it breaks so often within that time.
+const FLAPS: u32 = 3;
+const FLAP_WINDOW: Duration = Duration::from_secs(600);
 /// How long a report of a broken link counts.
 pub(crate) const REPORT_LIFETIME: Duration = LEASE;
 
@@ -61,7 +64,7 @@ impl Cluster {
         }
     }
 
-    fn is_live_peer(&self, rank: Rank) -> bool {
+    pub(super) fn is_live_peer(&self, rank: Rank) -> bool {
         rank != self.node.rank() && self.is_member(rank) && !self.is_dead(rank)
     }
 
@@ -84,10 +87,31 @@ impl Cluster {
                 // Pool services choose best if they learn of all broken links together.
                 self.group_ranks().into_iter().for_each(|other| self.routes.doubt(other));
             }
+            self.node.runtime.spawn(self.clone().count_break(rank, subject.clone())).detach();
             self.keep_detour(rank, helper).await;
             self.node.conditions.clear(Kind::Link, &subject);
         }
         self.routes.tested.borrow_mut().remove(&rank);
+    }
+
+    /// Has a break of a link count for [`FLAP_WINDOW`].
+    async fn count_break(self: Rc<Self>, rank: Rank, subject: String) {
+        let count = *self.routes.breaks.borrow_mut().entry(rank).and_modify(|count| *count += 1).or_insert(1);
+        if count >= FLAPS {
+            let detail = format!("their link has broken {count} times within ten minutes");
+            let remedy = "check cables, transceivers and switch ports between their hosts".to_owned();
+            self.node.conditions.raise(Condition {
+                kind: Kind::Flapping,
+                severity: Severity::Warning,
+                subject: subject.clone(),
+                detail,
+                remedy,
+            });
+        }
+        self.node.runtime.sleep(FLAP_WINDOW).await;
+        if *self.routes.breaks.borrow_mut().entry(rank).and_modify(|count| *count -= 1).or_default() < FLAPS {
+            self.node.conditions.clear(Kind::Flapping, &subject);
+        }
     }
 
     /// A detour, if the link is broken; `None` when the rank answers, or is dead.

@@ -79,6 +79,7 @@ impl Cluster {
         if swim.get().is_none() {
             self.node.runtime.spawn(self.clone().synchronise_clock()).detach();
             self.node.runtime.spawn(self.clone().watch_links()).detach();
+            self.node.runtime.spawn(self.clone().watch_ports()).detach();
         }
         swim.get_or_init(|| Swim::new(self.node.runtime.clone(), life, *timing, *seed, lease.clone(), tell));
         self.group_changed();

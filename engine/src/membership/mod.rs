@@ -9,6 +9,7 @@ pub mod group_map;
 mod lifeguard;
 pub(crate) mod links;
 pub mod liveness;
+mod ports;
 mod routes;
 pub mod swim;
 pub(crate) mod tree_broadcast;

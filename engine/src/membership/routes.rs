@@ -17,6 +17,10 @@ pub(crate) struct Routes {
     pub(super) doubted: RefCell<BTreeSet<Rank>>,
     pub(super) tested: RefCell<BTreeSet<Rank>>,
     pub(super) has_doubts: Notify,
+    /// By rank: how often its link has lately broken.
+    pub(super) breaks: RefCell<BTreeMap<Rank, u32>>,
+    /// By the engine that has probed: when it said so, and the targets of this one that it could not reach.
+    pub(super) failed_probes: RefCell<BTreeMap<Rank, (Instant, Vec<u32>)>>,
 }
 
 impl Routes {

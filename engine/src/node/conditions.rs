@@ -19,6 +19,8 @@ pub enum Kind {
     ServiceReplica,
     /// A pool service's store is full, or nearly.
     ServiceSpace,
+    /// A link breaks again and again.
+    Flapping,
     /// Large messages don't get through to a target.
     Port,
     /// What an administrator has ordered has failed.

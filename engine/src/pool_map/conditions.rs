@@ -4,7 +4,7 @@ use super::failed_targets::TargetProblem;
 use super::state::MapService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
-use daos_common::pool_map::{PoolMap, Spared, Target, Wanted};
+use daos_common::pool_map::{Balancing, PoolMap, Spared, Target, Wanted};
 use daos_common::props::co;
 use daos_proto::health::Severity::{Error, Notice, Warning};
 use daos_proto::health::{Condition, Kind};
@@ -23,6 +23,7 @@ impl MapService {
         found.extend(self.of_excluded(cluster, &map));
         found.extend(self.of_rebuild(cluster, &map));
         found.extend(self.of_containers());
+        found.extend(self.of_settings(&map));
         found.extend(self.of_failed_drains());
         found
     }
@@ -94,6 +95,29 @@ impl MapService {
                 &subject,
                 format!("groups lack their shards on ranks {ranks}"),
                 remedy,
+            ));
+        }
+        found
+    }
+
+    fn of_settings(&self, map: &PoolMap) -> Vec<Condition> {
+        let (pool, mut found) = (self.db.pool, Vec::new());
+        if !self.heals_itself() {
+            let remedy = format!("`dmg pool set-prop {pool} 'self_heal:exclude;rebuild'`");
+            found.push(Kind::SelfHeal.found(
+                Warning,
+                &format!("pool {pool}"),
+                "its self_heal is restricted: failures wait for an administrator",
+                remedy,
+            ));
+        }
+        if map.balancing == Balancing::Off && map.gains_by_balancing() {
+            let detail = "its placement knows nothing of racks or unequal hosts";
+            found.push(Kind::Placement.found(
+                Notice,
+                &format!("pool {pool}"),
+                detail,
+                format!("`dmg pool upgrade {pool}`, until its global_version is 6"),
             ));
         }
         found

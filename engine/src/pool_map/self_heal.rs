@@ -151,6 +151,11 @@ impl MapService {
         Ok(())
     }
 
+    /// Whether the pool's `self_heal` allows both exclusion and rebuild.
+    pub(super) fn heals_itself(&self) -> bool {
+        number(&self.db.state.borrow().props, po::SELF_HEAL) & (EXCLUDE | REBUILD | DELAY_REBUILD) == EXCLUDE | REBUILD
+    }
+
     /// Whether the pool's `self_heal` allows automatic exclusion, and the system's if that was asked for.
     pub(super) fn may_exclude(&self, system: Option<Allowed>) -> bool {
         number(&self.db.state.borrow().props, po::SELF_HEAL) & EXCLUDE != 0 && system.is_none_or(|it| it.exclude)

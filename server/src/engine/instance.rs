@@ -9,13 +9,16 @@ use daos_proto::mgmt::{DaosResp, GroupUpdateReq, GroupUpdateResp};
 use daos_proto::srv::NotifyReadyReq;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify, mpsc, watch};
 
 /// Limit of a call to an engine that answers from memory.
 const SHORT_CALL: Duration = Duration::from_secs(60);
 /// Limit of sending the group map, which is sent again: an engine that is stuck must not keep a newer one from the others.
 const GROUP_CALL: Duration = Duration::from_secs(2);
+
+/// How long a crash is reported.
+pub(crate) const CRASH_MEMORY: Duration = Duration::from_secs(3600);
 
 /// What is asked of an instance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,6 +72,8 @@ pub struct Instance {
     pub(crate) for_check: AtomicBool,
     /// The engine is to take the place of the rank that had its addresses.
     replaces: AtomicBool,
+    /// When it has lately ended unasked, and why.
+    pub(crate) crashes: watch::Sender<Vec<(Instant, String)>>,
     ready_in: mpsc::Sender<NotifyReadyReq>,
     pub(crate) ready_out: Mutex<mpsc::Receiver<NotifyReadyReq>>,
 }
@@ -93,6 +98,7 @@ impl Instance {
             formatted: Notify::new(),
             for_check: AtomicBool::new(false),
             replaces: AtomicBool::new(false),
+            crashes: watch::Sender::default(),
             ready_in,
             ready_out: Mutex::new(ready_out),
         }
@@ -156,6 +162,14 @@ impl Instance {
     /// Whether it is to.
     pub fn replaces(&self) -> bool {
         self.replaces.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the engine has ended unasked.
+    pub(crate) fn note_crash(&self, reason: &Error) {
+        self.crashes.send_modify(|crashes| {
+            crashes.retain(|(at, _)| at.elapsed() < CRASH_MEMORY);
+            crashes.push((Instant::now(), reason.message().to_owned()));
+        });
     }
 
     /// Forgets the rank: the storage has been formatted anew.

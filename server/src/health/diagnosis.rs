@@ -13,6 +13,9 @@ use std::time::Instant;
 
 /// How far a clock may be from the median.
 const CLOCK_OFFSET_MAX_MS: i64 = 1000;
+/// A device is slow from the first latency if that is so many times its peers' median, and from the second in any case.
+const SLOW_MS: [u32; 2] = [100, 1000];
+const SLOW_FACTOR: u32 = 10;
 const UPGRADE: &str =
     "install the same packages on all hosts, and `systemctl restart daos_server` on one after another";
 
@@ -60,6 +63,7 @@ pub(super) fn diagnose(replicas: &[String], answers: &Answers) -> Vec<Condition>
     found.extend(view.members.iter().filter_map(|member| Some(evidence.of_member(member)?.of_ranks([member.rank]))));
     found.extend(view.pools.iter().filter_map(|pool| evidence.of_pool(pool)));
     found.extend(of_clocks(answers));
+    found.extend(evidence.of_latencies());
     let servers =
         answers.iter().filter_map(|(host, it)| Some((&it.as_ref().ok()?.report.version, format!("host {host}"))));
     found.extend(of_versions("servers", servers));
@@ -123,6 +127,19 @@ impl Evidence<'_> {
             let remedy = "start the replicas of the management service; in a new system, `dmg storage format`";
             found.push(Kind::Unknown.found(Warning, "system", "no ranks or pools are known", remedy));
         }
+        let is_whole = |policy: &&String| {
+            ["exclude", "pool_exclude", "pool_rebuild"].iter().all(|word| policy.split(';').any(|it| it == *word))
+        };
+        if let Some(policy) = self.view.self_heal.as_ref().filter(|policy| !is_whole(policy)) {
+            let remedy =
+                "`dmg system set-prop 'self_heal:exclude;pool_exclude;pool_rebuild'`, `dmg system self-heal eval`";
+            found.push(Kind::SelfHeal.found(
+                Warning,
+                "system",
+                format!("self_heal is only {policy:?}: failures wait for an administrator"),
+                remedy,
+            ));
+        }
         if self.view.is_being_checked {
             found.push(Kind::Checker.found(
                 Warning,
@@ -158,6 +175,24 @@ impl Evidence<'_> {
                 Kind::Unknown.found(Warning, &subject, format!("its engine on {host} doesn't answer: {code}"), remedy)
             }
         })
+    }
+
+    fn of_latencies(&self) -> Vec<Condition> {
+        let mut all: Vec<_> = self
+            .engines
+            .values()
+            .flat_map(|it| it.latencies_ms.iter().map(|(name, ms)| (*ms, it.rank, name)))
+            .collect();
+        all.sort();
+        let median = all.get(all.len().saturating_sub(1) / 2).map_or(0, |(ms, ..)| *ms);
+        let limit = median.saturating_mul(SLOW_FACTOR).clamp(SLOW_MS[0], SLOW_MS[1]);
+        let slow = all.into_iter().filter(|(ms, ..)| *ms >= limit).map(|(ms, rank, name)| {
+            let detail = format!("a request takes {ms} ms; the median of all devices is {median} ms");
+            let remedy =
+                "see `dmesg` and what else uses the disk; if it stays slow, replace it as one that is about to fail";
+            Kind::SlowDevice.found(Warning, &format!("rank {rank} device {name}"), detail, remedy).of_ranks([rank])
+        });
+        slow.collect()
     }
 
     /// Whether a rank may be working, though nothing was heard from it.

@@ -2,14 +2,15 @@
 
 use crate::base::time::now_s;
 use crate::config::ServerConfig;
-use crate::engine::instance::{Instance, Status};
+use crate::engine::instance::{CRASH_MEMORY, Instance, Status};
 use crate::node::server::Server;
+use crate::system::properties::self_heal_policy;
 use crate::system::{Member, MemberState, PoolService, System};
 use daos_common::Der;
 use daos_proto::control::{RELEASE, daos_version, expiry};
 use daos_proto::ctl::{EngineHealthResp, HostHealthResp, SystemView, system_view};
 use daos_proto::drpc::Method;
-use daos_proto::health::Severity::Warning;
+use daos_proto::health::Severity::{Notice, Warning};
 use daos_proto::health::{self, Condition, Kind};
 use futures_util::future::join_all;
 use std::path::Path;
@@ -29,6 +30,7 @@ pub(crate) async fn report(server: &Arc<Server>) -> HostHealthResp {
     let (engines, mut conditions) =
         tokio::join!(join_all(server.instances.iter().map(|it| of_engine(it))), of_files(server));
     conditions.extend(server.instances.iter().filter_map(|it| of_rankless(it)));
+    conditions.extend(server.instances.iter().filter_map(|it| of_crashes(it)));
     conditions.extend(of_replica(server));
     conditions.extend(health::of_log("", daos_log::lost_lines()));
     HostHealthResp {
@@ -59,6 +61,35 @@ fn of_rankless(instance: &Instance) -> Option<Condition> {
     };
     let detail = format!("it hasn't joined, and is in state {} {info}", state.name());
     Some(Kind::RankDown.found(Warning, &format!("engine {}", instance.index), detail.trim_end(), remedy))
+}
+
+fn of_crashes(instance: &Instance) -> Option<Condition> {
+    const REPEATED: usize = 3;
+    let (rank, crashes) = (instance.status().rank?, instance.crashes.borrow());
+    let count = crashes.iter().filter(|(at, _)| at.elapsed() < CRASH_MEMORY).count();
+    let (_, reason) = crashes.last().filter(|_| count > 0)?;
+    let detail = format!("its engine has ended {count} time(s) within an hour, last: {reason}");
+    let remedy = "see the engine's log and `dmesg`; `dmg support collect-log` gathers them";
+    Some(
+        Kind::Crash
+            .found(if count < REPEATED { Notice } else { Warning }, &format!("rank {rank}"), detail, remedy)
+            .of_ranks([rank]),
+    )
+}
+
+/// Counted from outside: an engine that has none left can't accept a call.
+fn of_descriptors(instance: &Instance) -> Option<Condition> {
+    let Status { rank: Some(rank), pid: Some(pid), .. } = instance.status() else { return None };
+    let limits = std::fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+    let limit: usize =
+        limits.lines().find_map(|line| line.strip_prefix("Max open files"))?.split_whitespace().next()?.parse().ok()?;
+    let open = std::fs::read_dir(format!("/proc/{pid}/fd")).ok()?.count();
+    let detail = format!("its engine has {open} descriptors open, and may have {limit}; each connection takes one");
+    let remedy = format!(
+        "raise the limit: `prlimit --pid {pid} --nofile=NUMBER` now, and LimitNOFILE of daos_server.service for good"
+    );
+    (open >= limit - limit / 10)
+        .then(|| Kind::Descriptors.found(Warning, &format!("rank {rank}"), detail, remedy).of_ranks([rank]))
 }
 
 fn of_replica(server: &Server) -> Option<Condition> {
@@ -100,6 +131,7 @@ fn view(server: &Server, replica: &System) -> SystemView {
         members: state.members.values().map(member).collect(),
         pools: state.pools.values().map(pool).collect(),
         is_being_checked: state.checker.enabled,
+        self_heal: Some(self_heal_policy(&state)),
         known: known.into_iter().map(|it| Condition { detail: String::new(), remedy: String::new(), ..it }).collect(),
     }
 }
@@ -110,7 +142,8 @@ async fn of_files(server: &Arc<Server>) -> Vec<Condition> {
         let probing = server.health.probing.clone().lock_owned().await;
         let probe = move || {
             let _probing = probing;
-            [of_disks(&server.config), of_certificates(&server.config)].concat()
+            let descriptors = server.instances.iter().filter_map(|it| of_descriptors(it)).collect();
+            [descriptors, of_disks(&server.config), of_certificates(&server.config)].concat()
         };
         tokio::task::spawn_blocking(probe).await.ok()
     };

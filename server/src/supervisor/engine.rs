@@ -58,6 +58,7 @@ pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
             instance.want(Wanted::Stop);
             continue;
         }
+        instance.note_crash(&reason);
         let delay = restart_delay(last_restart, &server);
         if delay > RESTART_FLOOR {
             tracing::warn!(

@@ -312,12 +312,16 @@ fn partial_stripes_touch_one_column() {
                 |name: &str| name.starts_with(&format!("rank{}-", scene.rank_of(shard))) && name.contains("target");
             scene.world.network.sent().iter().filter(|(name, _)| is_own(name)).map(|(_, it)| it.messages).sum()
         };
+        scene.world.sleep(Duration::from_secs(62)).await;
         for column in 0..4 {
+            // Idle targets answer the probes of their ports.
+            let idle: Vec<u64> = (0..6).map(sent_by).collect();
             scene.world.sleep(Duration::from_secs(60)).await;
             let before: Vec<u64> = (0..6).map(sent_by).collect();
             scene.fill_at(&scene.client, column as u64 * CELL + 7, 100, 2).await;
             scene.world.sleep(Duration::from_secs(60)).await;
-            let touched: Vec<usize> = (0..6).filter(|shard| sent_by(*shard) > before[*shard]).collect();
+            let touched: Vec<usize> =
+                (0..6).filter(|shard| sent_by(*shard) - before[*shard] > before[*shard] - idle[*shard]).collect();
             assert_eq!(touched, [column, 4, 5]);
         }
         scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");

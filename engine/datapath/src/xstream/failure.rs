@@ -3,6 +3,7 @@
 use crate::shard::pool_shard::PoolShard;
 use crate::storage::tier::devices::FaultKind;
 use crate::xstream::state::Target;
+use crate::xstream::trouble::Streak;
 use daos_common::pool_map::ComponentState;
 use daos_common::{Der, Error};
 use daos_wire::shards::Verdict;
@@ -43,6 +44,11 @@ impl Target {
             Der::IO | Der::NVME_IO | Der::NOSPACE | Der::DF_INVAL | Der::DF_INCOMPT | Der::HLC_SYNC
         );
         let Some(shard) = is_of_storage.then(|| self.shards.get(pool).ok()).flatten() else { return error };
+        // A quota is its container's own business.
+        if error.code() == Der::NOSPACE && !error.message().contains("quota") {
+            let streak = Streak::extend(self.load.refused.take().map(|(streak, ..)| streak), self.runtime.now());
+            self.load.refused.replace(Some((streak, pool, error.clone())));
+        }
         let is_sound = shard.store().is_ok() && self.diagnose(&shard).is_none();
         let code = match shard.availability.verdict.get() {
             _ if is_sound => return error,

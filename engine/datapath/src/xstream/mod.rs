@@ -11,3 +11,4 @@ pub mod peers;
 pub mod resends;
 pub mod service_link;
 pub mod state;
+pub mod trouble;

@@ -1,6 +1,7 @@
 //! RPCs from a target to other targets, of this engine or another.
 
 use super::service_link::ServiceSlot;
+use super::trouble::Streak;
 use daos_common::{Der, Rank, Result};
 use daos_fabric::{Peer, Reply, Request, Runtime};
 use daos_wire::Opcode;
@@ -20,12 +21,20 @@ pub struct Peers {
     contexts: RefCell<FxHashMap<Rank, Vec<Peer>>>,
     /// Ranks whose addresses are being asked for again.
     rechecked: RefCell<FxHashSet<Rank>>,
+    /// Of the targets that have not answered since.
+    timeouts: RefCell<FxHashMap<TxTarget, Streak>>,
 }
 
 impl Peers {
     pub(crate) fn new(runtime: &Runtime, service: &Rc<ServiceSlot>) -> Rc<Peers> {
         let (runtime, service) = (runtime.clone(), service.clone());
-        Rc::new(Peers { runtime, service, contexts: RefCell::default(), rechecked: RefCell::default() })
+        Rc::new(Peers {
+            runtime,
+            service,
+            contexts: RefCell::default(),
+            rechecked: RefCell::default(),
+            timeouts: RefCell::default(),
+        })
     }
 
     /// Sends a request to a target. A rank that was restarted since it was last called is looked for once. `timeout` is for
@@ -62,6 +71,10 @@ impl Peers {
                 answer => {
                     if answer.as_ref().is_err_and(|error| error.code() == Der::TIMEDOUT) {
                         self.recheck(to);
+                        let streak = Streak::extend(self.timeouts.borrow().get(&to).copied(), self.runtime.now());
+                        self.timeouts.borrow_mut().insert(to, streak);
+                    } else if !self.timeouts.borrow().is_empty() {
+                        self.timeouts.borrow_mut().remove(&to);
                     }
                     return answer.map_err(|error| error.at(format_args!("rank {}, target {}", to.rank, to.target)));
                 }
@@ -91,6 +104,12 @@ impl Peers {
             Either::Left((found, _)) => found,
             Either::Right(_) => Err(Der::TIMEDOUT.err(format!("rank {} does not tell its addresses", to.rank))),
         }
+    }
+
+    /// The targets whose last answer is overdue.
+    pub fn timeouts(&self) -> Vec<(TxTarget, Streak)> {
+        self.timeouts.borrow_mut().retain(|_, streak| streak.length(self.runtime.now()).is_some());
+        self.timeouts.borrow().iter().map(|(to, streak)| (*to, *streak)).collect()
     }
 
     /// Whether a target is known to speak this version of the protocol, or a later one.

@@ -25,7 +25,11 @@ pub(super) async fn conditions(node: &Node) -> Vec<Condition> {
             _ if failing.iter().any(|it| it.uuid == device.uuid) => ("it has had too many errors".to_owned(), drain),
             _ => (smart_warning(node, &device).await?.to_owned(), drain),
         };
-        Some(Kind::Device.found(Severity::Warning, &format!("rank {rank} device {}", device.name), detail, remedy))
+        Some(
+            Kind::Device
+                .found(Severity::Warning, &format!("rank {rank} device {}", device.name), detail, remedy)
+                .of_ranks([rank.0]),
+        )
     };
     let devices = node.tiers().map(|tiers| tiers.devices(0)).unwrap_or_default();
     join_all(devices.into_iter().map(judge)).await.into_iter().flatten().collect()
@@ -47,4 +51,10 @@ async fn smart_warning(node: &Node, device: &DeviceInfo) -> Option<&'static str>
         (smart.percentage_used >= 100, "SMART: its rated endurance is used up"),
     ];
     warnings.into_iter().find_map(|(holds, text)| holds.then_some(text))
+}
+
+/// The server compares them with those of other engines.
+pub(super) fn latencies_ms(node: &Node) -> Vec<(String, u32)> {
+    let Ok(tiers) = node.tiers() else { return Vec::new() };
+    tiers.devices(0).into_iter().filter_map(|it| Some((it.name, tiers.latency(it.uuid)?.as_millis() as u32))).collect()
 }

@@ -44,6 +44,7 @@ pub(super) async fn report(service: &Service) -> EngineHealthResp {
         status: 0,
         rank: rank.0,
         conditions,
+        latencies_ms: devices::latencies_ms(node).into_iter().collect(),
         version: format!("{} (wire {})", env!("CARGO_PKG_VERSION"), daos_wire::VERSION),
         replicas: replicas.iter().map(uuid).collect(),
         leaders: leaders.into_iter().flatten().map(uuid).collect(),
@@ -69,6 +70,7 @@ fn raised(active: Active, rank: Rank) -> Condition {
         conditions::Kind::ReadLease => Kind::ReadLease,
         conditions::Kind::ServiceReplica => Kind::ServiceReplica,
         conditions::Kind::ServiceSpace => Kind::ServiceSpace,
+        conditions::Kind::Flapping => Kind::Flapping,
         conditions::Kind::Port => Kind::Port,
         conditions::Kind::Operation => Kind::Operation,
     };
@@ -76,5 +78,6 @@ fn raised(active: Active, rank: Rank) -> Condition {
         conditions::Severity::Warning => Severity::Warning,
         conditions::Severity::Error => Severity::Error,
     };
-    Condition { age_ms, ..kind.found(severity, &subject, detail, remedy) }
+    let ranks = subject.strip_prefix("rank ").filter(|_| kind == Kind::Port).and_then(|rank| rank.parse().ok());
+    Condition { age_ms, ..kind.found(severity, &subject, detail, remedy) }.of_ranks(ranks)
 }

@@ -16,6 +16,8 @@ const FULL_PERCENT: u64 = 95;
 /// How long scans for degraded groups are waited for, and between looks at them.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(1);
 const SCAN_POLL: Duration = Duration::from_millis(20);
+/// Timeouts that end sooner are those of a rank that is about to be excluded.
+const TIMEOUTS_MIN: Duration = Duration::from_secs(15);
 
 /// Space, unrepaired data, and groups that are too wide to be rebuilt.
 pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Condition>> {
@@ -25,6 +27,7 @@ pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Con
         target.runtime.sleep(SCAN_POLL).await;
     }
     let (mut found, place) = (Vec::new(), format!("rank {rank}, target {}", target.index));
+    found.extend(of_requests(&target, &place));
     for shard in target.shards.in_service() {
         let pool = shard.pool;
         if shard.map.target(target.address()).is_some_and(|own| own.state.failed()) {
@@ -58,6 +61,29 @@ pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Con
         }
     }
     Ok(found)
+}
+
+/// Requests that keep timing out, and writes that were just refused.
+fn of_requests(target: &Target, place: &str) -> Vec<Condition> {
+    let (now, mut found) = (target.runtime.now(), Vec::new());
+    for (to, streak) in target.peers.timeouts().into_iter().filter(|(_, it)| it.length(now) >= Some(TIMEOUTS_MIN)) {
+        let detail =
+            format!("{} requests of {place} to its target {} have timed out in a row", streak.count, to.target);
+        let remedy = format!(
+            "check its devices, network and load; `dmg system stop --ranks {}` has pools go on without it",
+            to.rank
+        );
+        found.push(Kind::Timeouts.found(Warning, &format!("rank {}", to.rank), detail, remedy).of_ranks([to.rank.0]));
+    }
+    if let Some((streak, pool, error)) = &*target.load.refused.borrow()
+        && streak.length(now).is_some()
+        && target.shards.get(*pool).is_ok()
+    {
+        let detail = format!("{place} has just refused {} write(s): {}", streak.count, error.message());
+        let remedy = format!("remove data or snapshots, or `dmg pool resize {pool} --size SIZE`");
+        found.push(Kind::RefusedWrites.found(Warning, &format!("pool {pool}"), detail, remedy));
+    }
+    found
 }
 
 fn of_space(pool: Uuid, tier: &str, space: TierSpace, place: &str) -> Option<Condition> {

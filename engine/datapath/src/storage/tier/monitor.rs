@@ -62,6 +62,18 @@ impl Tiers {
         (0..slots).filter_map(|index| self.change(index)).collect()
     }
 
+    /// The latency of a device that is online.
+    pub fn latency(&self, uuid: Uuid) -> Option<Duration> {
+        Some(self.state().slot(uuid).ok()?.online()?.latency(PERIOD))
+    }
+
+    /// The latency and the path of a target's slowest device.
+    pub fn slowest(&self, target: u32) -> Option<(Duration, std::path::PathBuf)> {
+        let state = self.state();
+        let own = state.slots.iter().filter(|slot| slot.record.roles.serves(target));
+        own.filter_map(|slot| Some((slot.online()?.latency(PERIOD), slot.record.path.clone()))).max()
+    }
+
     /// Gives the slot's device if it is offline and can be closed now.
     fn watch(&self, slot: &mut Slot, now: Duration) -> Option<Device> {
         if !planted::is(Bug::StallUnnoticed) {
