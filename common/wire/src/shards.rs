@@ -33,7 +33,7 @@ pub enum Condition {
     Unverified,
     /// All is well.
     Serving,
-    /// It serves, on a device that has had too many errors. The device is marked faulty if all pools can spare it.
+    /// It serves badly, or on a device that has had too many errors. It leaves if it can be spared.
     Failing,
     /// Its device is marked faulty, or a part of its store is damaged. It serves what it can until it is excluded.
     Impaired,
@@ -61,6 +61,8 @@ pub struct ShardReportRequest {
     pub rank: Rank,
     /// By target.
     pub shards: Vec<ShardReport>,
+    /// While some are failing: the targets that have no group which is too wide to have been rebuilt. Since version 26.
+    pub fully_redundant: Vec<u32>,
 }
 
 /// What the pool service makes of a [`ShardReport`].

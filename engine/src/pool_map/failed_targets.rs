@@ -3,7 +3,7 @@
 //! | the target | leaves the pool |
 //! |---|---|
 //! | has failed, or is impaired | if some container stays within its redundancy factor without it |
-//! | works, on a device with too many errors | if all containers do |
+//! | works badly, or on a device with too many errors | if all containers do |
 //! | went back in time | as a failed one; and if all containers can spare it, it is rebuilt at once |
 //!
 //! No exclusion removes data. A store is only replaced on an administrator's `dmg pool reintegrate`.
@@ -70,7 +70,7 @@ impl MapService {
         cluster: &Rc<Cluster>,
         request: ShardReportRequest,
     ) -> Result<ShardReportReply> {
-        let ShardReportRequest { rank, shards, .. } = request;
+        let ShardReportRequest { rank, shards, fully_redundant, .. } = request;
         // None for a rank that is about to be added.
         let ids: Vec<u32> =
             self.db.state.borrow().map.iter().flat_map(|map| map.targets_of(rank)).map(|it| it.id).collect();
@@ -89,9 +89,14 @@ impl MapService {
                 self.exclude_failed(cluster, &ids).await?;
                 self.rebuild_rolled_back(cluster, &ids).await?;
             }
+            let is_failing = shards.iter().any(|report| report.condition == Condition::Failing);
+            let allowed = if is_failing { Some(cluster.node.self_heal().await) } else { None };
             let map = self.db.map();
             for (verdict, id) in verdicts.iter_mut().zip(&ids) {
-                *verdict = self.verdict(cluster, &map, *id)?;
+                *verdict = self.verdict(cluster, &map, *id, &fully_redundant)?;
+                if *verdict == Verdict::Dispensable && !self.may_exclude(allowed) {
+                    *verdict = Verdict::Kept;
+                }
             }
             Ok(ShardReportReply { map_version: map.version, verdicts })
         };
@@ -124,14 +129,26 @@ impl MapService {
         state.cont_kinds().map(|(_, it)| Protection { level: it.spread().level, factor: it.factor() }).collect()
     }
 
-    /// Whether all data has enough shards on other targets that work.
-    pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
+    /// The map without some targets, and without all that have a problem.
+    fn without_unwell(&self, map: &PoolMap, ids: &[u32]) -> Result<PoolMap> {
         let (mut map, mut ids) = (map.clone(), ids.to_vec());
         ids.extend(
             self.shards().problems.iter().filter(|(_, it)| it.condition != Condition::Serving).map(|(id, _)| *id),
         );
         map.lose(&ids, 0)?;
+        Ok(map)
+    }
+
+    /// Whether all data has enough shards on other targets that work.
+    pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
+        let map = self.without_unwell(map, ids)?;
         Ok(self.protections().iter().all(|protection| protection.covers(&map)))
+    }
+
+    /// As [`MapService::can_spare`] of the targets with a problem, where no group is too wide to have been rebuilt.
+    fn is_within_factors(&self, map: &PoolMap) -> Result<bool> {
+        let map = self.without_unwell(map, &[])?;
+        Ok(self.protections().iter().all(|it| it.missing(&map, |target| !target.is_read()) <= it.factor))
     }
 
     /// Whether some redundant container can go on without these targets.
@@ -198,11 +215,16 @@ impl MapService {
         Ok(())
     }
 
-    fn verdict(&self, cluster: &Cluster, map: &PoolMap, id: u32) -> Result<Verdict> {
+    fn verdict(&self, cluster: &Cluster, map: &PoolMap, id: u32, fully_redundant: &[u32]) -> Result<Verdict> {
         let condition = self.shards().problems.get(&id).map(|problem| problem.condition);
         Ok(match condition {
             None | Some(Condition::Serving) => Verdict::Serve,
-            Some(Condition::Failing) if self.may_exclude(None) && self.can_spare(map, &[id])? => Verdict::Dispensable,
+            Some(Condition::Failing) if self.can_spare(map, &[id])? => Verdict::Dispensable,
+            Some(Condition::Failing)
+                if fully_redundant.contains(&map.targets[id as usize].index) && self.is_within_factors(map)? =>
+            {
+                Verdict::Dispensable
+            }
             Some(Condition::Failing) => Verdict::Kept,
             _ if map.targets[id as usize].state.failed() => Verdict::Excluded,
             _ if cluster.may_exclude() => Verdict::Kept,

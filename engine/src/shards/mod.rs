@@ -1,5 +1,6 @@
 //! This rank's shards of pools, and its questions to their services.
 
+mod gray_failures;
 mod growth;
 mod monitor;
 pub mod pool_client;

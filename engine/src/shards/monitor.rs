@@ -2,9 +2,11 @@
 //!
 //! Cost: one job for each target every [`CHECK_EVERY`], and as often one RPC for each pool that is being written or has a problem.
 
+use crate::shards::gray_failures::GrayFailures;
 use crate::shards::state::RankPools;
 use daos_common::{Der, Result};
 use daos_datapath::dispatch::{shards, supervision};
+use daos_datapath::rebuild::too_wide;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::xstream::state::Target;
 use daos_wire::Opcode;
@@ -43,8 +45,10 @@ impl RankPools {
         self.cluster.clock_set().await;
         self.node.runtime.spawn(self.clone().keep_leases()).detach();
         let mut exchanges = BTreeMap::<Uuid, Rc<RefCell<Exchange>>>::new();
+        let mut gray = GrayFailures::default();
         loop {
-            let pools = self.check_shards().await;
+            gray.update(&self.cluster);
+            let pools = self.check_shards(&gray).await;
             exchanges.retain(|pool, _| pools.contains_key(pool));
             for (pool, reports) in pools {
                 let exchange = exchanges.entry(pool).or_default();
@@ -55,18 +59,23 @@ impl RankPools {
                     self.node.runtime.spawn(self.clone().exchange(pool, reports, exchange.clone())).detach();
                 }
             }
+            self.close_dispensable(&mut gray, &exchanges);
             self.evict_failing_devices(&exchanges).await;
             self.node.runtime.sleep(CHECK_EVERY).await;
         }
     }
 
     /// The reports of all pools, by target.
-    async fn check_shards(&self) -> BTreeMap<Uuid, Vec<ShardReport>> {
+    async fn check_shards(&self, gray: &GrayFailures) -> BTreeMap<Uuid, Vec<ShardReport>> {
         let found = self.node.on_targets(async |target| Ok(supervision::check_all(&target))).await;
         let (count, mut pools) = (found.len(), BTreeMap::<Uuid, Vec<ShardReport>>::new());
         for (index, findings) in found.into_iter().enumerate() {
-            for finding in findings.into_iter().flatten() {
-                if finding.may_reopen {
+            for mut finding in findings.into_iter().flatten() {
+                if let Some(cause) = gray.cause(index as u32).filter(|_| finding.report.condition == Condition::Serving)
+                {
+                    (finding.report.condition, finding.report.problem) = (Condition::Failing, Some(cause.clone()));
+                }
+                if finding.may_reopen && (finding.is_needed || !gray.keeps_out(index as u32, self.node.runtime.now())) {
                     self.reopen(finding.pool, index);
                 }
                 pools.entry(finding.pool).or_default().push(finding.report);
@@ -93,6 +102,31 @@ impl RankPools {
                 let _ = shards::open_shard(&target, pool, path, blob_bytes).await;
             }
         });
+    }
+
+    /// Closes the shards with a gray failure that their pools can spare.
+    fn close_dispensable(&self, gray: &mut GrayFailures, exchanges: &BTreeMap<Uuid, Rc<RefCell<Exchange>>>) {
+        for (&pool, exchange) in exchanges {
+            for (index, _) in
+                (0..).zip(&exchange.borrow().verdicts).filter(|(_, verdict)| **verdict == Verdict::Dispensable)
+            {
+                if let Some(cause) = gray.quarantine(index, self.node.runtime.now()) {
+                    let _ = self.node.targets.borrow()[index as usize]
+                        .post(async move |target| supervision::withdraw(&target, pool, &cause));
+                }
+            }
+        }
+    }
+
+    /// The failing targets whose groups have all been rebuilt to their full width.
+    async fn fully_redundant(&self, pool: Uuid, reports: &[ShardReport]) -> Vec<u32> {
+        if reports.iter().all(|report| report.condition != Condition::Failing) {
+            return Vec::new();
+        }
+        let found = self
+            .node
+            .on_targets(move |target| async move { Ok(too_wide::containers(&target, &target.shards.get(pool)?)) });
+        (0..).zip(found.await).filter_map(|(index, found)| found.ok()??.is_empty().then_some(index)).collect()
     }
 
     /// Marks the devices faulty that have had too many errors, once no pool needs them.
@@ -156,7 +190,8 @@ impl RankPools {
     /// What reaching the pool service says.
     pub(super) async fn send_reports(self: &Rc<Self>, pool: Uuid, reports: &[ShardReport]) -> Result<ShardReportReply> {
         self.check_probation(pool, reports).await?;
-        let request = ShardReportRequest { pool, rank: self.node.rank(), shards: reports.to_vec() };
+        let fully_redundant = self.fully_redundant(pool, reports).await;
+        let request = ShardReportRequest { pool, fully_redundant, rank: self.node.rank(), shards: reports.to_vec() };
         match self.ask_pool_service(pool, Opcode::PoolShardReport, &request).await {
             // A leader of an older version neither verifies nor excludes shards.
             Err(error) if error.code() == Der::UNREG => {

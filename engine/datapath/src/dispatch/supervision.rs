@@ -22,6 +22,8 @@ pub struct Finding {
     pub report: ShardReport,
     /// It has failed, and it is time to open it again.
     pub may_reopen: bool,
+    /// The pool can't do without it, or may need it to recover frozen groups.
+    pub is_needed: bool,
 }
 
 /// Closes the shards that can't work, and stamps those that have changed. It waits for nothing.
@@ -44,9 +46,18 @@ pub fn check_all(target: &Rc<Target>) -> Vec<Finding> {
         let state = &shard.availability;
         let is_due = state.backoff.get().is_due(target.runtime.now()) && state.reopening.try_lock().is_some();
         let may_reopen = has_devices && is_due && matches!(state.stage(), Stage::Failed(_));
-        Finding { pool: shard.pool, report: report(target, &shard), may_reopen }
+        let health = shard.map.health();
+        let is_needed = state.verdict.get() == Verdict::Kept || !health.losses.is_empty() || !health.unclean.is_empty();
+        Finding { pool: shard.pool, is_needed, report: report(target, &shard), may_reopen }
     };
     target.shards.all().into_iter().map(finding).collect()
+}
+
+/// Closes a shard that works too badly to be used.
+pub fn withdraw(target: &Rc<Target>, pool: Uuid, cause: &str) {
+    if let Some(shard) = target.shards.get(pool).ok().filter(|shard| shard.store().is_ok()) {
+        fail(target, &shard, Stage::Failed, Der::IO.err(format!("{cause}; it returns by itself when that is over")));
+    }
 }
 
 /// Closes the shards whose epochs are too far ahead. They may have been opened before the clock was set.
