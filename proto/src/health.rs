@@ -120,6 +120,11 @@ impl Condition {
         self.kind == kind.name()
     }
 
+    /// Its kind and subject, as `cause` names them.
+    pub fn title(&self) -> String {
+        format!("{}: {}", self.kind, self.subject)
+    }
+
     /// With the ranks whose fault it is, or follows from.
     #[must_use]
     pub fn of_ranks(self, ranks: impl IntoIterator<Item = u32>) -> Condition {

@@ -20,8 +20,12 @@ impl MapService {
     pub(crate) fn conditions(&self, cluster: &Cluster) -> Vec<Condition> {
         let map = self.db.map();
         let mut found: Vec<Condition> = self.problems(cluster).into_iter().map(|it| self.of_problem(it)).collect();
-        found.extend(self.of_excluded(cluster, &map));
-        found.extend(self.of_rebuild(cluster, &map));
+        let is_away = |it: &&Target| {
+            !it.is_read() || cluster.check_up(it.rank).is_err() || self.shards().problems.contains_key(&it.id)
+        };
+        let away = map.targets.iter().filter(is_away).map(|it| it.rank.0);
+        let effects = self.of_excluded(cluster, &map).into_iter().chain(self.of_rebuild(cluster, &map));
+        found.extend(effects.map(|it| if map.stopped { it } else { it.of_ranks(away.clone()) }));
         found.extend(self.of_containers());
         found.extend(self.of_settings(&map));
         found.extend(self.of_failed_drains());
@@ -41,12 +45,14 @@ impl MapService {
         }
         let remedy =
             format!("once its device works, `dmg pool reintegrate {pool} --ranks {rank} --target-idx {index}`");
-        Kind::Target.found(
-            if fails_io { Error } else { Warning },
-            &format!("pool {pool} rank {rank} target {index}"),
-            text,
-            remedy,
-        )
+        Kind::Target
+            .found(
+                if fails_io { Error } else { Warning },
+                &format!("pool {pool} rank {rank} target {index}"),
+                text,
+                remedy,
+            )
+            .of_ranks([rank.0])
     }
 
     fn of_excluded(&self, cluster: &Cluster, map: &PoolMap) -> Option<Condition> {

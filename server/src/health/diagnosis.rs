@@ -69,7 +69,9 @@ pub(super) fn diagnose(replicas: &[String], answers: &Answers) -> Vec<Condition>
     found.extend(of_versions("servers", servers));
     let running = evidence.engines.values().filter(|it| it.status == 0);
     found.extend(of_versions("engines", running.map(|it| (&it.version, format!("rank {}", it.rank)))));
-    evidence.finish(found)
+    let mut conditions = evidence.finish(found);
+    super::causes::assign(&mut conditions);
+    conditions
 }
 
 fn of_host(host: &str, answer: &Result<Answer>, replicas: &[String]) -> Vec<Condition> {
@@ -219,14 +221,19 @@ impl Evidence<'_> {
             replicas.iter().filter(|rank| !works(rank)).partition(|rank| self.is_unheard(**rank));
         let all = ranks::format(replicas.iter().copied().collect::<BTreeSet<_>>());
         if self.engines.values().any(|it| it.leaders.contains(uuid)) {
+            let causes = down.clone();
             let down = ranks::format(Some(down).filter(|down| !down.is_empty())?);
             let detail = format!("of its service's replicas on ranks {all}, those on {down} don't run");
-            return Some(Kind::ServiceReplica.found(
-                Warning,
-                &subject,
-                detail,
-                format!("`dmg system start --ranks {down}`; if they run, see their logs"),
-            ));
+            return Some(
+                Kind::ServiceReplica
+                    .found(
+                        Warning,
+                        &subject,
+                        detail,
+                        format!("`dmg system start --ranks {down}`; if they run, see their logs"),
+                    )
+                    .of_ranks(causes),
+            );
         }
         if !unheard.is_empty() && 2 * down.len() < replicas.len() {
             let detail =

@@ -3,6 +3,7 @@
 //! It asks the replicas of the management service, and each host as soon as one of them has named it. Cost: one call to each host, all at
 //! once, and one from there to each engine. Hosts that hang cost [`HOST_TIMEOUT`] together. Replicas also do this every [`PERIOD`].
 
+mod causes;
 mod diagnosis;
 pub(crate) mod host;
 pub(crate) mod metrics;

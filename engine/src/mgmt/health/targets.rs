@@ -42,6 +42,8 @@ pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Con
             );
             found.push(Kind::Unrepaired.found(Error, &format!("pool {pool} container {cont}"), detail, remedy));
         }
+        let map = shard.map.get();
+        let out = map.iter().flat_map(|map| &map.targets).filter(|it| it.state.failed()).map(|it| it.rank.0);
         let Some(containers) = too_wide::containers(&target, &shard) else {
             let detail = format!("{place} hasn't finished its search for degraded groups");
             found.push(Kind::Unknown.found(
@@ -57,7 +59,11 @@ pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Con
                 "groups lack shards that can't be rebuilt: they are wider than the fault domains that are left";
             let remedy =
                 format!("`dmg pool reintegrate {pool} --ranks RANKS`, or `dmg pool extend {pool} --ranks RANKS`");
-            found.push(Kind::TooWide.found(Warning, &format!("pool {pool} container {cont}"), detail, remedy));
+            found.push(
+                Kind::TooWide
+                    .found(Warning, &format!("pool {pool} container {cont}"), detail, remedy)
+                    .of_ranks(out.clone()),
+            );
         }
     }
     Ok(found)

@@ -30,7 +30,7 @@ const SHOWN_MAX: usize = 10;
 /// Options of `system health`.
 #[derive(Args)]
 pub struct Health {
-    /// Show all conditions, and not only ten of each kind
+    /// Show all conditions in full, and not only ten causes of each kind
     #[arg(short = 'v', long)]
     verbose: bool,
 }
@@ -51,10 +51,18 @@ impl Health {
 
     fn list(&self, conditions: &[Condition], now: SystemTime) -> String {
         let (mut text, most) = (String::new(), if self.verbose { usize::MAX } else { SHOWN_MAX });
-        for alike in conditions.chunk_by(|a, b| (a.severity, &a.kind) == (b.severity, &b.kind)) {
+        let roots = Vec::from_iter(conditions.iter().filter(|it| self.verbose || it.cause.is_empty()));
+        for alike in roots.chunk_by(|a, b| (a.severity, &a.kind) == (b.severity, &b.kind)) {
             for it @ Condition { kind, subject, detail, remedy, .. } in alike.iter().take(most) {
                 let (severity, since) = (it.severity().as_str_name(), since(it, now));
-                text += &format!("\n{severity} {kind}: {subject}, since {since}\n  {detail}\n  Remedy: {remedy}\n");
+                text += &format!("\n{severity} {kind}: {subject}, since {since}\n  {detail}\n");
+                let title = it.title();
+                let effects = Vec::from_iter(conditions.iter().filter(|other| other.cause == title));
+                for alike in effects.chunk_by(|a, b| a.kind == b.kind) {
+                    let more = if alike.len() > 1 { format!(", and {} more", alike.len() - 1) } else { String::new() };
+                    text += &format!("  Effect: {}{more}\n", alike[0].title());
+                }
+                text += &format!("  Remedy: {remedy}\n");
             }
             if alike.len() > most {
                 text += &format!("\n... and {} more of kind {}: see --verbose\n", alike.len() - most, alike[0].kind);
@@ -114,6 +122,6 @@ fn since(condition: &Condition, now: SystemTime) -> String {
 fn to_json(it: &Condition, now: SystemTime) -> Value {
     json!({
         "kind": it.kind, "severity": it.severity().name(), "subject": it.subject, "detail": it.detail, "remedy": it.remedy,
-        "since": since(it, now), "age_s": it.age_ms / 1000,
+        "since": since(it, now), "age_s": it.age_ms / 1000, "cause": Some(&it.cause).filter(|cause| !cause.is_empty()),
     })
 }
