@@ -1,5 +1,6 @@
 //! The container service: lifecycle, handles, quotas, snapshots and rollback.
 
+pub(crate) mod audit;
 mod claim_table;
 mod claims;
 mod destroy;

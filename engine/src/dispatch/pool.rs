@@ -1,6 +1,7 @@
 //! Dispatch of pool and container operations to the pool service that leads here.
 
 use super::reply::encode;
+use crate::container::audit::Entry;
 use crate::membership::cluster::Cluster;
 use crate::pool::service::PoolService;
 use crate::service::state::Service;
@@ -34,7 +35,9 @@ pub async fn execute(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -> Resu
     }
     let pool = wire::pool_of(body).ok_or_else(|| Der::PROTO.err("a request that names no pool"))?;
     let pool = service.pool(pool)?;
+    let audit = pool.containers.audit_entry(opcode, body);
     let answer = pool.db.answer(execute_here(&pool, &service.cluster, opcode, body)).await?;
+    audit.into_iter().for_each(Entry::log);
     pool.operations.add(opcode);
     Ok(answer)
 }

@@ -105,6 +105,7 @@ fn parse_mask(mask: &str) -> Result<EnvFilter> {
     }
     // Its view of the replicas is for its builders; what matters of it we say.
     directives.push("openraft=off".to_owned());
+    directives.push("daos_engine::container::audit=warn".to_owned());
     let joined = directives.join(",");
     EnvFilter::try_new(&joined).map_err(|error| Der::INVAL.err(format!("log mask {mask:?}: {error}")))
 }
