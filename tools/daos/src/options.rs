@@ -63,7 +63,12 @@ pub fn mode(name: Option<&str>) -> Result<u32> {
 
 /// The names of a list `a,b`.
 pub fn names(list: Option<&str>) -> Vec<String> {
-    list.unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_string).collect()
+    list.unwrap_or_default()
+        .split(unescaped(','))
+        .map(str::trim)
+        .filter(|name| !name.is_empty())
+        .map(unescape)
+        .collect()
 }
 
 /// The pairs of a list `name:value,...`.
@@ -71,13 +76,24 @@ pub fn names(list: Option<&str>) -> Vec<String> {
 /// # Errors
 /// INVAL naming the item that isn't a pair.
 pub fn pairs(list: &str) -> Result<Vec<(String, Vec<u8>)>> {
-    let pair = |item: &str| match item.split_once(':') {
+    let pair = |item: &str| match item.split_once(unescaped(':')) {
         Some((name, value)) if !name.trim().is_empty() && !value.is_empty() => {
-            Ok((name.trim().to_string(), value.as_bytes().to_vec()))
+            Ok((unescape(name.trim()), unescape(value).into_bytes()))
         }
         _ => Err(Der::INVAL.err(format!("{item:?}: expected name:value"))),
     };
-    list.split(',').map(pair).collect()
+    list.split(unescaped(',')).map(pair).collect()
+}
+
+/// Matches a separator that follows no backslash.
+fn unescaped(separator: char) -> impl FnMut(char) -> bool {
+    let mut last = ' ';
+    move |next| std::mem::replace(&mut last, next) != '\\' && next == separator
+}
+
+/// Other backslashes stand for themselves.
+fn unescape(text: &str) -> String {
+    text.replace("\\,", ",").replace("\\:", ":")
 }
 
 /// The numbers of a list `0,2-5` or `[0-3]`.
@@ -157,6 +173,8 @@ mod tests {
         assert_eq!(pairs("a:b:c").unwrap(), [("a".to_string(), b"b:c".to_vec())]);
         assert!(pairs("a").is_err() && pairs("a:").is_err() && pairs(":b").is_err() && pairs("").is_err());
         assert_eq!(names(Some("a, b,,")), ["a", "b"]);
+        assert_eq!(pairs(r"a\:b:c\,d\e").unwrap(), [("a:b".to_string(), br"c,d\e".to_vec())]);
+        assert_eq!(names(Some(r"a\,b,c")), ["a,b", "c"]);
         assert_eq!(numbers("[0-2],5".trim_end_matches(",5")).unwrap(), [0, 1, 2]);
         assert!(numbers("2-1").is_err() && numbers("x").is_err());
         assert_eq!(principal("joe"), "joe@");
