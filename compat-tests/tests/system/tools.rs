@@ -87,7 +87,7 @@ fn devices_by_the_tools() {
     assert_eq!(devices[0]["tgt_ids"], serde_json::json!([0, 1]));
     assert_eq!(devices[0]["ctrlr"]["health_stats"]["bio_write_errs"], 0);
     // Roles would say that metadata is there, too.
-    assert_eq!(devices[0]["roles"], serde_json::json!([]));
+    assert_eq!(devices[0]["roles"], "");
     let scan = text(&system.tool("dmg", &["storage", "scan", "--nvme-health"]).stdout);
     assert!(scan.contains("write errors 0"), "{scan}");
     let uuid = devices[0]["uuid"].as_str().expect("a UUID").to_owned();

@@ -304,7 +304,7 @@ fn device_json(device: &SmdDevice) -> Value {
     json!({
         "uuid": device.uuid, "tgt_ids": device.tgt_ids, "rank": device.rank, "total_bytes": device.total_bytes,
         "avail_bytes": device.avail_bytes, "usable_bytes": device.usable_bytes, "cluster_size": device.cluster_size,
-        "roles": roles(device), "ctrlr": device.ctrlr.as_ref().map(controller),
+        "roles": roles(device).join(","), "has_sys_xs": false, "ctrlr": device.ctrlr.as_ref().map(controller),
         "ctrlr_namespace_id": device.ctrlr_namespace_id, "problem": device.problem,
     })
 }
