@@ -46,7 +46,7 @@ pub async fn query(
         true => pool.target_spaces(&service.cluster).await?,
         false => TargetSpaces::default(),
     };
-    let space = asks(ASK_SPACE).then(|| spaces.sum());
+    let space = asks(ASK_SPACE).then(|| spaces.sum(&map));
     let (mut rebuild, dead) =
         (rebuild_status(spaces.add_progress(pool.pool_map.rebuild_status(&service.cluster))), spaces.dead);
     let version = props::number(&list, po::GLOBAL_VERSION) as u32;

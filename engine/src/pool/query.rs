@@ -28,8 +28,10 @@ impl PoolService {
             true => self.target_spaces(cluster).await?,
             false => TargetSpaces::default(),
         };
-        let (space, rebuild) =
-            (request.space.then(|| spaces.sum()), spaces.add_progress(self.pool_map.rebuild_status(cluster)));
+        let (space, rebuild) = (
+            request.space.then(|| spaces.sum(&self.db.map())),
+            spaces.add_progress(self.pool_map.rebuild_status(cluster)),
+        );
         let state = self.db.state.borrow();
         Ok(PoolQueryReply {
             pool: self.db.pool,
@@ -72,7 +74,7 @@ impl PoolService {
     /// # Errors
     /// As [`PoolService::target_spaces`].
     pub async fn space(&self, cluster: &Rc<Cluster>) -> Result<PoolSpace> {
-        Ok(self.target_spaces(cluster).await?.sum())
+        Ok(self.target_spaces(cluster).await?.sum(&self.db.map()))
     }
 
     /// The containers, for an open handle.

@@ -1,5 +1,6 @@
 //! Space and rebuild progress of a pool's targets.
 
+use daos_common::pool_map::PoolMap;
 use daos_common::{Der, Error, Rank};
 use daos_wire::pool::{PoolSpace, RebuildProgress, RebuildState, RebuildStatus, TierSpace};
 
@@ -15,9 +16,13 @@ pub struct TargetSpaces {
 }
 
 impl TargetSpaces {
-    /// The pool's.
-    pub fn sum(&self) -> PoolSpace {
-        let targets: Vec<[TierSpace; 2]> = self.targets.iter().flat_map(|(_, targets)| targets).copied().collect();
+    /// The pool's, without the targets that are out of service.
+    pub fn sum(&self, map: &PoolMap) -> PoolSpace {
+        let all = self.targets.iter().flat_map(|(rank, spaces)| map.targets_of(*rank).iter().zip(spaces));
+        let targets: Vec<[TierSpace; 2]> = all
+            .filter(|(target, space)| target.state.takes_part() && space[0].total > 0)
+            .map(|(_, space)| *space)
+            .collect();
         let mut space = PoolSpace { targets: targets.len() as u32, ..PoolSpace::default() };
         for tier in 0..2 {
             let free = || targets.iter().map(|target| target[tier].free);
