@@ -1,5 +1,6 @@
 //! Metrics of one pool, under upstream's names.
 
+use daos_common::IodKind;
 use daos_metrics::{Counter, Gauge, Metrics};
 use daos_vos::Space;
 use daos_wire::Opcode;
@@ -100,11 +101,15 @@ impl Traffic {
 
     /// A part of a transaction, or of an update of copies, that this target leads or not.
     pub fn took_part(&self, part: &TxPart, leads: bool) {
+        let mut is_elsewhere = false;
         for write in &part.writes {
             match write {
+                TxWrite::Elsewhere => is_elsewhere = true,
                 TxWrite::Update { iods, .. } => {
                     if leads { &self.updates } else { &self.forwarded }.add(1);
-                    self.written.add(iods.iter().filter_map(|iod| iod.data_bytes().ok()).sum());
+                    let here = iods.iter().filter(|iod| !is_elsewhere || iod.kind != IodKind::Array);
+                    self.written.add(here.filter_map(|iod| iod.data_bytes().ok()).sum());
+                    is_elsewhere = false;
                 }
                 TxWrite::Punch { dkeys, akeys, .. } if leads => self.punched(!dkeys.is_empty(), !akeys.is_empty()),
                 _ => {}
