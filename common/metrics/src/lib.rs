@@ -35,7 +35,7 @@ use uuid::Uuid;
 const LATENCY_BUCKETS: usize = 20;
 const LATENCY_WIDTH_US: u32 = 16;
 /// Room for the metrics of one pool on one target, and more.
-pub const POOL_BYTES: usize = 16 << 10;
+pub const POOL_BYTES: usize = 24 << 10;
 
 /// Where metrics are added: a segment, or the folder of a pool in it, which goes when nothing of it is used any more. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -55,6 +55,6 @@ pub use ops::times::Times;
 pub use ops::update::Update;
 pub use store::Fetched;
 pub use types::{
-    AkeyPath, BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Provisioning, Retention, Space,
-    TierBytes, Usage,
+    AggregationCounts, AkeyPath, BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Provisioning,
+    Retention, Space, TierBytes, Usage,
 };

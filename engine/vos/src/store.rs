@@ -7,7 +7,7 @@ use crate::media::arena::Arena;
 use crate::media::arena::lease::Ranges;
 use crate::media::run::Run;
 use crate::media::tx::State;
-use crate::types::Place;
+use crate::types::{AggregationCounts, Place};
 use daos_common::{Der, Error, Recx, Result};
 use rustc_hash::FxHashMap;
 use std::cell::{OnceCell, RefCell};
@@ -87,12 +87,21 @@ pub(crate) struct Store {
     pub(crate) last_reserved: RefCell<LastReserved>,
     /// The first damage to metadata that an operation has met.
     pub(crate) damage: OnceCell<Error>,
+    pub(crate) aggregated: RefCell<AggregationCounts>,
 }
 
 impl Store {
     pub(crate) fn new(state: State) -> Store {
-        let (containers, spare, last_reserved, damage) = Default::default();
-        Store { pool: state.arena.layout().pool, state: RefCell::new(state), containers, spare, last_reserved, damage }
+        let (containers, spare, last_reserved, damage, aggregated) = Default::default();
+        Store {
+            pool: state.arena.layout().pool,
+            state: RefCell::new(state),
+            containers,
+            spare,
+            last_reserved,
+            damage,
+            aggregated,
+        }
     }
 
     /// Runs an operation of the API, and remembers if it meets damaged metadata.

@@ -186,3 +186,14 @@ pub enum Retention {
     /// Passes have skipped it, so it needs [one of its own](crate::Aggregation::of_released).
     Released,
 }
+
+/// What aggregation has done in a store since it was opened.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct AggregationCounts {
+    /// Objects, dkeys and akeys that it has worked through.
+    pub scanned: [u64; 3],
+    /// Objects and dkeys in which there was nothing to do.
+    pub skipped: [u64; 2],
+    /// Passes that a prepared transaction has cut short.
+    pub uncommitted: u64,
+}

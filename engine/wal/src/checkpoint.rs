@@ -92,6 +92,8 @@ pub(crate) struct Checkpoint<M: Media> {
 /// What is written at once: blocks and where they belong.
 #[derive(Default)]
 pub(crate) struct Step {
+    /// How many of its blocks are pages that were just collected.
+    pub(crate) pages: u64,
     numbers: Vec<u32>,
     bytes: Vec<u8>,
     lineage: Lineage,
@@ -270,8 +272,13 @@ impl<M: Media> Checkpoint<M> {
         if !self.has_places(&head.numbers) {
             return Err(damaged("a step that belongs outside of the image"));
         }
-        self.put_in_place(&Step { numbers: head.numbers.clone(), bytes: bytes.to_vec(), lineage: head.lineage })
-            .await?;
+        self.put_in_place(&Step {
+            pages: 0,
+            numbers: head.numbers.clone(),
+            bytes: bytes.to_vec(),
+            lineage: head.lineage,
+        })
+        .await?;
         Ok(true)
     }
 
@@ -393,7 +400,7 @@ impl<M: Media> Checkpoint<M> {
     /// As [`Checkpoint::collect`].
     pub(crate) fn step_of(&self, vos: &VosPool, pages: &[u64]) -> Result<Step> {
         assert!(pages.len() <= STEP_PAGES && pages.is_sorted(), "a step has few pages, in order");
-        let (mut step, digest_before) = (Step::default(), self.digest.get());
+        let (mut step, digest_before) = (Step { pages: pages.len() as u64, ..Step::default() }, self.digest.get());
         for &page in pages {
             let block = step.add(self.page_offset(page) / BLOCK);
             vos.take_page(page, block)?;

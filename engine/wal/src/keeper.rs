@@ -4,6 +4,7 @@ use crate::checkpoint::{Checkpoint, STEP_PAGES, Step, checkpoint_bytes};
 use crate::log::{Admission, Log};
 use crate::media::{Devices, Media};
 use crate::replay;
+use crate::stats::Work;
 use crate::superblock::VERSION;
 use daos_common::{Der, Result};
 use daos_vos::Format;
@@ -12,7 +13,7 @@ use futures_util::future::select;
 use std::future::Future;
 use std::pin::pin;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 /// Longest time between a change and the checkpoint after it, as upstream's default.
@@ -201,12 +202,16 @@ async fn write_step<M: Media>(image: &Checkpoint<M>, log: &Log, step: &Step) -> 
 async fn write_checkpoint<M: Media>(image: &Checkpoint<M>, log: &Log, vos: &VosPool) -> Result<()> {
     let mark = log.mark();
     let mut from = 0;
+    let (began, mut count) = (Instant::now(), 0);
     while let Some(step) = image.collect(vos, &mut from)? {
         write_step(image, log, &step).await?;
+        count += step.pages;
     }
     log.wait(mark.records).await?;
     assert!(log.durable() >= mark.records, "the log has all that a checkpoint shows");
     image.commit(log.bytes(), mark.position, mark.previous).await?;
+    let used = log.used();
     log.release(mark.position);
+    log.stats.borrow_mut().checkpoint = Work { count, bytes: used.saturating_sub(log.used()), took: began.elapsed() };
     Ok(())
 }

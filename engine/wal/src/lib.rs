@@ -38,6 +38,7 @@ mod keeper;
 pub mod log;
 mod media;
 mod replay;
+mod stats;
 mod superblock;
 #[cfg(test)]
 mod tests;
@@ -45,6 +46,7 @@ mod tests;
 pub use keeper::Keeper;
 pub use log::{Admission, Log, log_bytes};
 pub use media::{Devices, Media};
+pub use stats::{Stats, Work};
 
 /// Bytes of a block: the unit of the devices, and of the arena's pages.
 pub const BLOCK: u64 = daos_vos::PAGE_BYTES;

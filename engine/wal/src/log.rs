@@ -19,6 +19,7 @@
 
 use crate::data::{DataWrite, DataWrites};
 use crate::media::Devices;
+use crate::stats::{Stats, Work};
 use crate::word;
 use crate::{BLOCK, Media, set_word};
 use daos_common::{Der, Error, Result};
@@ -31,6 +32,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+use std::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"DAOSMDLG");
@@ -62,6 +64,7 @@ pub struct Log {
     state: RefCell<State>,
     /// Who waits for room, in order.
     turn: futures_util::lock::Mutex<()>,
+    pub(crate) stats: RefCell<Stats>,
 }
 
 struct State {
@@ -227,7 +230,13 @@ impl Log {
         assert!(used.0 <= used.1 && used.1 - used.0 <= bytes, "what was replayed fits into the ring");
         assert!(used.0.is_multiple_of(BLOCK) && used.1.is_multiple_of(BLOCK), "a group is whole blocks");
         let state = RefCell::new(State::new(used.0, used.1, previous));
-        Log { generation, bytes: bytes / BLOCK * BLOCK, state, turn: futures_util::lock::Mutex::new(()) }
+        Log {
+            generation,
+            bytes: bytes / BLOCK * BLOCK,
+            state,
+            turn: futures_util::lock::Mutex::new(()),
+            stats: RefCell::default(),
+        }
     }
 
     /// Its size.
@@ -260,11 +269,22 @@ impl Log {
         Poll::Pending
     }
 
+    /// For the metrics.
+    pub fn stats(&self) -> Stats {
+        *self.stats.borrow()
+    }
+
+    /// How many wait for a record to become durable.
+    pub fn waiters(&self) -> u64 {
+        self.state.borrow().waiting.len() as u64
+    }
+
     /// Writes the group that is gathered, and makes the data that it lists durable with it.
     pub(crate) async fn write_group<M: Media>(&self, devices: &Devices<M>) -> Result<()> {
         let (position, mut group, has_data) = self.state.borrow_mut().close_group(self.generation);
         let (appended, log, end) = (self.appended(), &devices.log, position + group.len() as u64);
         self.assert_next(position, &group);
+        let began = Instant::now();
         // With large groups the file system's share of a flush is small, and zeros would only double the bytes.
         let are_small = self.state.borrow_mut().note_size(group.len());
         if are_small && end < self.bytes && end > self.state.borrow().prefilled && log.is_file() {
@@ -284,6 +304,8 @@ impl Log {
             }
         }
         let mut state = self.state.borrow_mut();
+        self.stats.borrow_mut().group =
+            Work { count: appended - state.durable, bytes: end - position, took: began.elapsed() };
         state.durable = appended;
         state.durable_end = end;
         state.data.advance();

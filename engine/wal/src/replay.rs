@@ -10,9 +10,11 @@
 use crate::data::{self, DataWrite};
 use crate::log::{HEADER, Log, MAGIC, RECORD_HEAD};
 use crate::media::Devices;
+use crate::stats::Work;
 use crate::superblock::Superblock;
 use crate::{BLOCK, Media, damaged, fits, word};
 use daos_common::Result;
+use std::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Bytes read at once.
@@ -125,6 +127,7 @@ pub(crate) async fn replay<M: Media>(
     if !tail.is_multiple_of(BLOCK) || tail > u64::MAX / 2 {
         return Err(damaged(format!("replay can't begin at position {tail} of the log")));
     }
+    let began = Instant::now();
     let mut reader = Reader { media: &devices.log, ring, generation, start: 0, window: Vec::new() };
     let (mut position, mut previous, mut records) = (tail, previous, 0);
     let mut last: Option<Unverified> = None;
@@ -172,6 +175,7 @@ pub(crate) async fn replay<M: Media>(
         tracing::info!(records, bytes = position - tail, "replayed the metadata log of a store");
     }
     let log = Log::at(ring, generation, (tail, position), previous);
+    log.stats.borrow_mut().replay = Work { count: records, bytes: position - tail, took: began.elapsed() };
     // An empty group makes the verdict final, whatever is written to the data tier from now on. Every group leaves room for one.
     if (last.is_some() || broken.is_some()) && position - tail < ring {
         log.write_group(devices).await?;

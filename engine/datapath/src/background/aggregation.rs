@@ -56,6 +56,7 @@ pub async fn run(target: Weak<Target>, gap: Duration) {
             let Ok(store) = shard.store() else { continue };
             let space = store.vos.space();
             shard.traffic.set_space(&space);
+            shard.traffic.store.publish(store.kept.as_ref().map(|kept| &*kept.log), &store.vos.aggregation_counts());
             let (age, pace) =
                 if is_tight(&space) { (gap.min(TIGHT_GAP), Pace::Urgent) } else { (gap, Pace::Background) };
             let wanted = strong.clock.now().saturating_sub(age);
@@ -169,6 +170,7 @@ async fn aggregate_container(
     pace: Pace,
     enough: &dyn Fn() -> bool,
 ) -> Result<Progress> {
+    let began = target.runtime.now();
     let mut turns = target.load.accepted.get();
     // The loss records come with the map.
     if let Some(shard) = shard.upgrade()
@@ -181,6 +183,7 @@ async fn aggregate_container(
         let Some(strong) = shard.upgrade().filter(|shard| shard.may_aggregate()) else { return Ok(Progress::Done) };
         let progress = step(target, &strong, history, wanted).await?;
         if progress != Progress::More || enough() {
+            strong.traffic.store.note_pass(target.runtime.now() - began);
             return Ok(progress);
         }
         drop(strong);

@@ -21,6 +21,7 @@
 pub(crate) mod devices;
 pub(crate) mod pools;
 pub(crate) mod scrub;
+pub mod store;
 
 pub use daos_metrics::{Gauge, Metrics, Requests};
 pub use devices::DeviceMetrics;

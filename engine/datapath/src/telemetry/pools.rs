@@ -1,5 +1,6 @@
 //! Metrics of one pool, under upstream's names.
 
+use super::store::StoreMetrics;
 use daos_common::IodKind;
 use daos_metrics::{Counter, Gauge, Metrics};
 use daos_vos::Space;
@@ -26,6 +27,7 @@ pub struct Traffic {
     space: [Gauge; 4],
     quota_claims: Counter,
     quota_refusals: Counter,
+    pub(crate) store: StoreMetrics,
 }
 
 impl Traffic {
@@ -38,6 +40,7 @@ impl Traffic {
         let space = |name: &str, text: &str| metrics.gauge(&format!("vos_space/{name}/tgt_{target}"), text, "bytes");
         Traffic {
             updates: ops("update"),
+            store: StoreMetrics::new(&metrics, target),
             forwarded: ops("tgt_update"),
             fetches: ops("fetch"),
             punches: ["obj_punch", "dkey_punch", "akey_punch"].map(ops),

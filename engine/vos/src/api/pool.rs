@@ -161,6 +161,11 @@ impl VosPool {
         self.inner.state.borrow().reclaimed
     }
 
+    /// For the metrics.
+    pub fn aggregation_counts(&self) -> crate::types::AggregationCounts {
+        *self.inner.aggregated.borrow()
+    }
+
     /// How many allocations have found no free run since the store was opened.
     pub fn refusals(&self) -> u64 {
         self.inner.state.borrow().space.refusals

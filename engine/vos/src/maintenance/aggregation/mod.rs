@@ -27,11 +27,12 @@ use crate::media::run::Tier;
 use crate::media::tx::State;
 use crate::media::version::Hlc;
 use crate::store::Store;
-use crate::types::{Format, Retention};
+use crate::types::{AggregationCounts, Format, Retention};
 use coalesce::Policy;
 use daos_common::{Der, Epoch, Result};
 use records::RecordStep;
 use rewrite::{Outcomes, Rewrite};
+use std::cell::RefCell;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use stretches::{Stretch, Stretches};
@@ -124,10 +125,12 @@ impl Aggregation {
     /// See [`crate::VosCont::aggregate_with_io`].
     pub(crate) fn advance(&mut self, store: &Rc<Store>, cont: &Rc<ContState>, budget: usize) -> Result<Aggregated> {
         if !self.begun {
+            let wanted = self.last;
             store.write(cont, |state| self.begin(state, cont))?;
+            store.aggregated.borrow_mut().uncommitted += u64::from(self.last < wanted);
         }
         for _ in 0..budget {
-            let plan = match store.write(cont, |state| self.step(state, cont))? {
+            let plan = match store.write(cont, |state| self.step(state, cont, &store.aggregated))? {
                 Step::Done => return Ok(Aggregated::Done),
                 Step::More => continue,
                 Step::Rewrite(plan) => plan,
@@ -159,21 +162,31 @@ impl Aggregation {
     }
 
     /// One step: a part of an akey, or the end of a record.
-    fn step(&mut self, state: &mut State, cont: &ContState) -> Result<Step> {
+    fn step(&mut self, state: &mut State, cont: &ContState, counts: &RefCell<AggregationCounts>) -> Result<Step> {
+        let skipped = |level: usize, is_skipped: bool| {
+            counts.borrow_mut().skipped[level] += u64::from(is_skipped);
+            is_skipped
+        };
+        let scanned = |level: usize, is_done: bool| {
+            counts.borrow_mut().scanned[level] += u64::from(is_done);
+            is_done
+        };
         let Some(&Stretch { since, .. }) = self.stretches.first() else { return Ok(Step::Done) };
         let (stretches, policy, objects) = (Stretches(&self.stretches), self.policy, &mut self.walk);
         let skip = |object: &Object| match self.is_of_released {
             true => object.retention() != Retention::Released,
             false => object.written <= since || object.retention() == Retention::Kept,
         };
-        let object = match objects.object(&state.arena, cont, skip)? {
+        let object = match objects.object(&state.arena, cont, |object| skipped(0, skip(object)))? {
             Next::At(object) => object,
             Next::Later => return Ok(Step::More),
             Next::End => return Ok(Step::Done),
         };
         let lost_until = cont.lost.borrow().as_ref().and_then(|lost| lost.lost_until(object.oid)).map(Hlc);
         let (records, dkeys) = (RecordStep { cont, stretches, lost_until }, &mut objects.below);
-        let dkey = match dkeys.dkey(&state.arena, &object, |dkey| is_at_rest(state, policy, &object, dkey))? {
+        let dkey = match dkeys
+            .dkey(&state.arena, &object, |dkey| Ok(skipped(1, is_at_rest(state, policy, &object, dkey)?)))?
+        {
             Next::At(dkey) => dkey,
             Next::Later => return Ok(Step::More),
             Next::End => {
@@ -184,17 +197,17 @@ impl Aggregation {
                 {
                     state.maintain(|tx| left.store_retention(tx, Retention::None))?;
                 }
-                objects.leave_if(is_done);
+                objects.leave_if(scanned(0, is_done));
                 return Ok(Step::More);
             }
         };
         let akeys = &mut dkeys.below;
         let Some(at) = &akeys.akey(&state.arena, &dkey)? else {
-            dkeys.leave_if(records.dkey(state, dkey)?);
+            dkeys.leave_if(scanned(1, records.dkey(state, dkey)?));
             return Ok(Step::More);
         };
         let Some((stretch, round)) = akeys.below.stretch(&state.arena, stretches, at)? else {
-            akeys.leave_if(records.akey(state, at)?);
+            akeys.leave_if(scanned(2, records.akey(state, at)?));
             return Ok(Step::More);
         };
         let (stretch, view) = (*stretch, at.view(&state.arena, stretch.last)?);
