@@ -151,7 +151,8 @@ daos_array_try_append(daos_handle_t oh, d_sg_list_t *sgl, daos_size_t *offset);
 int
 daos_tx_unlink(daos_handle_t th, const d_iov_t *mask, uint32_t nr, const daos_obj_id_t *except);
 
-/** A container's quota (0: none) and, if it has one, its usage. Each is two numbers: bytes and objects. */
+/** A container's quota (0: none) and, if it has one, its usage. Each is two numbers: bytes and objects.
+ *  Where `limit` is NULL, the usage is counted in any case. */
 int
 daos_cont_usage(daos_handle_t coh, uint64_t *used, uint64_t *limit, daos_event_t *ev);
 

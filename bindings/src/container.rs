@@ -100,6 +100,17 @@ impl ContRef {
         Ok([0, 1].map(|kind| (limit[kind] != 0).then_some(Quota { used: used[kind], limit: limit[kind] })))
     }
 
+    /// The bytes that it takes on all targets, as a quota counts them. All engines of the pool are asked.
+    ///
+    /// # Errors
+    /// `NO_HDL`, `NO_PERM`.
+    pub fn used_bytes(self) -> Result<u64> {
+        let mut used = [0; 2];
+        // SAFETY: it has room for two numbers.
+        let rc = unsafe { sys::daos_cont_usage(self.0, used.as_mut_ptr(), ptr::null_mut(), ptr::null_mut()) };
+        check(rc, "daos_cont_usage").map(|_| used[0])
+    }
+
     /// The handle as bytes that [`Container::from_global`] takes in another process.
     ///
     /// # Errors

@@ -281,8 +281,9 @@ daos_export::export! { Der;
         unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`; each has two numbers.
-            let (used, limit) = unsafe { (Out::required(used.cast(), "used")?, Out::required(limit.cast(), "limit")?) };
+            let (used, limit) = unsafe { (Out::required(used.cast(), "used")?, Out::required(limit.cast(), "limit").ok()) };
             Ok(move |context| async move {
+                let Some(limit) = limit else { return container.space(&context).await.map(|space| used.set(space.used)) };
                 let usage = container.usage(&context).await?;
                 used.set(usage.used);
                 limit.set(usage.limit);

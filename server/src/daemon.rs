@@ -200,7 +200,9 @@ async fn serve_telemetry(server: Arc<Server>, listener: TcpListener) {
         let readiness = Arc::clone(&readiness);
         async move {
             match path.as_str() {
-                "/metrics" => Some(Answer::new(http::FORMAT, metrics(&server))),
+                "/metrics" => {
+                    Some(Answer::new(http::FORMAT, metrics(&server) + &health::metrics::container_space(&server).await))
+                }
                 "/ready" => Some(match readiness.obstacle(&server).await {
                     None => Answer::new("text/plain", "ready\n"),
                     Some(reason) => Answer::unavailable(reason + "\n"),

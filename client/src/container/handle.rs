@@ -304,6 +304,14 @@ impl Container {
         }
     }
 
+    /// As [`Container::usage`], also without a quota.
+    ///
+    /// # Errors
+    /// As [`Container::usage`]; `UNREG`, `NOTSUPPORTED`: engines of an older release.
+    pub async fn space(&self, context: &Rc<Context>) -> Result<UsageReply> {
+        self.call(context, Opcode::ContSpace, &self.handle_request()).await
+    }
+
     /// Asks when it has lost data.
     ///
     /// # Errors

@@ -129,6 +129,7 @@ opcodes! {
     ContUsage = 100, "[`pool::ContHandleRequest`] → [`quota::UsageReply`]. Since version 21, as the next two.";
     ContQuotaClaim = 101, "Engine to pool service: [`quota::ClaimRequest`] → [`quota::ClaimReply`].";
     ContTargetUsage = 102, "Pool service to engines, context 0: [`quota::TargetUsageRequest`] → a list of [`quota::TargetUsage`].";
+    ContSpace = 103, "As `ContUsage`, also of a container without a quota. Since version 26.";
     TargetUpgrade = 150, "Pool service to engines, context 0: [`mgmt::TargetUpgradeRequest`] → whether it is done. Since version 23.";
     TargetCreateUpgraded = 151, "As `TargetCreate`, with stores of the newest format. Since version 23.";
     TargetGrow = 152, "Pool service to engines, context 0: [`mgmt::TargetGrowRequest`] → whether no store is left out. Since version 26.";

@@ -90,6 +90,8 @@ pub struct TargetUsageRequest {
     pub quota: Quota,
     /// First aggregate, for a moment, all that this history doesn't need.
     pub reclaim: Option<ContHistory>,
+    /// Has it counted even without a quota. Since version 26.
+    pub counts: bool,
 }
 
 /// What a container uses on one target.

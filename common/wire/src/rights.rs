@@ -25,7 +25,7 @@ impl Opcode {
             PoolDisconnect | PoolQuery | PoolAttr | PoolListCont | PoolTargetQuery | PoolMapFetch | PoolFilterCont
             | PoolStopService => Right::Handle,
             ContChangeAcl | ContCreate | ContDestroy | ContOpen | ContClose | ContQuery | ContSetProp | ContAttr
-            | ContAllocOids | ContUsage => Right::Handle,
+            | ContAllocOids | ContUsage | ContSpace => Right::Handle,
             ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit | ContSnapWait | ContAggregate
             | ContRollback => Right::Handle,
             ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {

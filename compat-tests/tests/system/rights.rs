@@ -75,7 +75,7 @@ impl Stranger {
                 brief: true,
             }),
             ContQuery => encode(&daos_wire::pool::ContQueryRequest { pool, cont_handle, brief: true }),
-            ContClose | ContSnapList | ContUsage | ContLosses | ContForgetLosses => {
+            ContClose | ContSnapList | ContUsage | ContSpace | ContLosses | ContForgetLosses => {
                 encode(&ContHandleRequest { pool, cont_handle })
             }
             ContClaimFiles => encode(&daos_wire::claims::ClaimFilesRequest { pool, cont_handle, ..Default::default() }),

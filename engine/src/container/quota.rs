@@ -14,6 +14,7 @@ use daos_wire::quota::{
 };
 use daos_wire::tx::TxTarget;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -126,6 +127,38 @@ impl ContService {
         }
     }
 
+    /// As [`ContService::usage`], also without a quota. Targets count a container when they are first asked, and keep that up.
+    ///
+    /// # Errors
+    /// As [`ContService::usage`]; `NOTSUPPORTED`: a rank is of an older release.
+    pub(crate) async fn space(&self, cluster: &Rc<Cluster>, cont_handle: Uuid) -> Result<UsageReply> {
+        const COUNTS_SINCE: u16 = 26;
+        let mut reply = self.usage(cluster, cont_handle).await?;
+        if reply.limit != Amount::default() {
+            return Ok(reply);
+        }
+        let (cont, ranks) = (self.db.cont_handle(cont_handle)?.cont, self.db.ranks());
+        cluster.require_version(&ranks, COUNTS_SINCE).await?;
+        let request = TargetUsageRequest {
+            pool: self.db.pool,
+            cont,
+            quota: self.quota(cluster, cont)?,
+            reclaim: None,
+            counts: true,
+        };
+        let answers: Vec<Vec<TargetUsage>> = cluster.broadcast_all(&ranks, Opcode::ContTargetUsage, &request).await?;
+        let counted: BTreeMap<TxTarget, Amount> =
+            answers.into_iter().flatten().filter_map(|it| Some((it.target, it.used?))).collect();
+        for target in self.db.map().targets.iter().filter(|it| it.state.in_service()) {
+            let used = counted.get(&TxTarget { rank: target.rank, target: target.index });
+            reply.used = sum(
+                reply.used,
+                *used.ok_or_else(|| Der::INPROGRESS.err(format!("the usage of container {cont} is being counted")))?,
+            );
+        }
+        Ok(reply)
+    }
+
     /// Tells all targets that a container's quota has changed.
     ///
     /// # Errors
@@ -133,7 +166,13 @@ impl ContService {
     pub(super) async fn push_quota(&self, cluster: &Rc<Cluster>, cont: Uuid) -> Result<()> {
         self.db.settled().await?;
         self.ledgers.borrow_mut().remove(&cont);
-        let request = TargetUsageRequest { pool: self.db.pool, cont, quota: self.quota(cluster, cont)?, reclaim: None };
+        let request = TargetUsageRequest {
+            pool: self.db.pool,
+            cont,
+            quota: self.quota(cluster, cont)?,
+            reclaim: None,
+            counts: false,
+        };
         let told =
             cluster.broadcast_all::<_, Vec<TargetUsage>>(&self.db.ranks(), Opcode::ContTargetUsage, &request).await;
         told.map(drop).map_err(|error| error.at("the quota is stored, but not yet in force everywhere: set it again"))
@@ -169,7 +208,7 @@ impl ContService {
         let reclaim = reclaims.then(|| self.history(cluster, cont)).transpose()?;
         // A target may aggregate what this history doesn't name.
         self.db.settled().await?;
-        let request = TargetUsageRequest { pool: self.db.pool, cont, quota, reclaim };
+        let request = TargetUsageRequest { pool: self.db.pool, cont, quota, reclaim, counts: false };
         let answers = cluster.broadcast::<_, Vec<TargetUsage>>(&ranks, Opcode::ContTargetUsage, &request).await;
         let (map, mut ledger) = (self.db.map(), ledger.borrow_mut());
         for usage in answers.into_iter().flat_map(|(_, answer)| answer.unwrap_or_default()) {

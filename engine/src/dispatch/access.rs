@@ -46,7 +46,7 @@ pub(super) fn check_open(service: &Service, opcode: Opcode) -> Result<()> {
             || matches!(opcode, ContAllocOids | ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit)
             || matches!(
                 opcode,
-                ContSnapWait | ContAggregate | ContRollback | ContUsage | ContLosses | ContForgetLosses
+                ContSnapWait | ContAggregate | ContRollback | ContUsage | ContSpace | ContLosses | ContForgetLosses
             );
     match service.node.closed.get() && is_clients {
         true => Err(Der::BUSY.err("the system is being checked; `dmg check disable` ends that")),

@@ -95,6 +95,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
         Opcode::ContLosses => encode(containers.losses(cont_handle()?)),
         Opcode::ContForgetLosses => encode(containers.forget_losses(cluster, cont_handle()?).await),
         Opcode::ContUsage => encode(containers.usage(cluster, cont_handle()?).await),
+        Opcode::ContSpace => encode(containers.space(cluster, cont_handle()?).await),
         Opcode::ContQuotaClaim => encode(containers.claim_quota(cluster, decode(body)?).await),
         Opcode::ContClaimFiles => encode(containers.claim_files(cluster, &decode(body)?)),
         Opcode::ContClaimsQuery => encode(decode(body).map(|query| containers.query_claims(cluster, query))),

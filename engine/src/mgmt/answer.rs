@@ -45,6 +45,7 @@ answers!(
     ctl::SetLogMasksResp,
     ctl::BioHealthResp,
     ctl::EngineHealthResp,
+    ctl::ContSpaceResp,
     ctl::SmdDevResp,
     ctl::SmdPoolResp,
     ctl::DevManageResp,

@@ -5,7 +5,7 @@
 //! call on over the fabric, as it came ([`forwarded`]).
 
 use super::answer::{done, run};
-use super::{devices, health, pools};
+use super::{cont_space, devices, health, pools};
 use crate::process::logging;
 use crate::service::state::Service;
 use daos_common::{Der, Rank, Result};
@@ -54,6 +54,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Reply {
             done::<mgmt::DaosResp>(method, set.map(|()| Default::default()))
         }
         Method::Health => done(method, Ok(health::report(service).await)),
+        Method::ContSpace => done(method, Ok(cont_space::report(&service.node).await)),
         Method::ChkLook => run(method, body, |request| service.look(request)).await,
         Method::ChkMend => run(method, body, |request| service.mend(request)).await,
         _ => match devices::call(service, method, body).await {

@@ -2,6 +2,7 @@
 
 pub mod answer;
 pub mod calls;
+mod cont_space;
 pub(crate) mod devices;
 mod health;
 pub mod listener;

@@ -127,14 +127,15 @@ method_table! {
     ValidateCreds = Sec, 401, "SEC_VALIDATE_CREDS", "Engine to server: `auth.ValidateCredReq` → `auth.ValidateCredResp`.";
     ChkLook = Mgmt, 1001, "MGMT_CHK_LOOK", "This project's own, server to engine: `chk.LookReq` → `chk.LookResp`.";
     ChkMend = Mgmt, 1002, "MGMT_CHK_MEND", "This project's own, server to engine: `chk.MendReq` → `mgmt.DaosResp`.";
-    PoolOkToStop = Mgmt, 1023, "MGMT_POOL_OK_TO_STOP", "This project's own, server to engine: `mgmt.PoolOkToStopReq` → `mgmt.OkToStopResp`.";
-    DevAdd = Mgmt, 1022, "MGMT_DEV_ADD", "This project's own, server to engine: `ctl.DevAddReq` → `ctl.DevManageResp`.";
-    PoolResize = Mgmt, 1021, "MGMT_POOL_RESIZE", "This project's own, server to engine: `mgmt.PoolResizeReq` → `mgmt.PoolResizeResp`.";
-    PoolRetire = Mgmt, 1020, "MGMT_POOL_RETIRE", "This project's own, server to engine: `mgmt.PoolRetireReq` → `mgmt.DaosResp`.";
     SetSecret = Mgmt, 1003, "MGMT_SET_SECRET", "This project's own, server to engine: `mgmt.EngineSecret` → `mgmt.DaosResp`.";
     WrapKey = SecAgent, 1004, "SEC_AGENT_WRAP_KEY", "This project's own, client to agent: `auth.DataKey` → `auth.DataKey`.";
     UnwrapKey = SecAgent, 1005, "SEC_AGENT_UNWRAP_KEY", "This project's own, client to agent: `auth.DataKey` → `auth.DataKey`.";
     Health = Mgmt, 1006, "MGMT_HEALTH", "This project's own, server to engine: nothing → `ctl.EngineHealthResp`.";
+    PoolRetire = Mgmt, 1020, "MGMT_POOL_RETIRE", "This project's own, server to engine: `mgmt.PoolRetireReq` → `mgmt.DaosResp`.";
+    PoolResize = Mgmt, 1021, "MGMT_POOL_RESIZE", "This project's own, server to engine: `mgmt.PoolResizeReq` → `mgmt.PoolResizeResp`.";
+    DevAdd = Mgmt, 1022, "MGMT_DEV_ADD", "This project's own, server to engine: `ctl.DevAddReq` → `ctl.DevManageResp`.";
+    PoolOkToStop = Mgmt, 1023, "MGMT_POOL_OK_TO_STOP", "This project's own, server to engine: `mgmt.PoolOkToStopReq` → `mgmt.OkToStopResp`.";
+    ContSpace = Mgmt, 1024, "MGMT_CONT_SPACE", "This project's own, server to engine: nothing → `ctl.ContSpaceResp`.";
 }
 
 impl fmt::Display for Method {

@@ -1,6 +1,11 @@
-//! The system's health in Prometheus's text format. packaging/prometheus/alerts.yml has the rules for it.
+//! The system's health and the containers' space in Prometheus's text format. packaging/prometheus/alerts.yml has the rules.
 
+use crate::node::server::Server;
+use daos_proto::ctl::ContSpaceResp;
+use daos_proto::drpc::Method;
 use daos_proto::health::{Condition, Kind, Severity};
+use futures_util::future::join_all;
+use std::time::Duration;
 
 /// Most conditions of one kind that have a series of their own.
 const SERIES_MAX: usize = 50;
@@ -28,6 +33,22 @@ pub(crate) fn text(system: &str, conditions: &[Condition]) -> String {
         gauge("system_health_condition_age_seconds", "how long a condition has held", &ages),
     ]
     .concat()
+}
+
+/// What containers use on the engines of this host. One that is slow to answer is left out.
+pub(crate) async fn container_space(server: &Server) -> String {
+    let calls =
+        server.instances.iter().map(|it| it.call::<ContSpaceResp>(Method::ContSpace, &(), Duration::from_secs(2)));
+    let mut series = Vec::new();
+    for (answer, instance) in join_all(calls.collect::<Vec<_>>()).await.into_iter().zip(&server.instances) {
+        let Some((answer, rank)) = answer.ok().zip(instance.status().rank) else { continue };
+        let labelled = answer
+            .containers
+            .into_iter()
+            .map(|it| (format!("container={},pool={},rank=\"{rank}\"", quoted(&it.uuid), quoted(&it.pool)), it.bytes));
+        series.extend(labelled);
+    }
+    gauge("engine_pool_container_used_bytes", "what a container takes on an engine", &series)
 }
 
 fn gauge(name: &str, help: &str, series: &[(String, u64)]) -> String {

@@ -192,7 +192,7 @@ pub enum Container {
     List {
         /// Label or UUID of the pool
         pool: String,
-        /// Also show the layout of each
+        /// Also show the layout of each, and the space that it uses
         #[arg(short = 'v', long)]
         verbose: bool,
     },
@@ -620,7 +620,7 @@ pub enum Pool {
     ListContainers {
         /// Label or UUID of the pool
         pool: String,
-        /// Also show the layout of each
+        /// Also show the layout of each, and the space that it uses
         #[arg(short = 'v', long)]
         verbose: bool,
     },

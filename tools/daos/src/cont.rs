@@ -70,13 +70,14 @@ impl Tool {
     pub fn cont_list(&self, pool: &str, verbose: bool) -> Result<Outcome> {
         let handle = self.connect(pool, false)?;
         let found = handle.as_ref().list_containers().map_err(|error| error.at(format!("pool {pool}")))?;
-        let layout = |(uuid, _): &(uuid::Uuid, String)| {
+        let look = |(uuid, _): &(uuid::Uuid, String)| {
             let mut list = PropList::query(&[co::LAYOUT_TYPE]);
-            open_cont(&handle, pool, &uuid.to_string(), Open::Read).ok()?.as_ref().query(&mut list).ok()?;
-            list.number(co::LAYOUT_TYPE)
+            let cont = open_cont(&handle, pool, &uuid.to_string(), Open::Read).ok()?;
+            cont.as_ref().query(&mut list).ok()?;
+            Some(view::Details { layout: list.number(co::LAYOUT_TYPE)?, used_bytes: cont.as_ref().used_bytes().ok() })
         };
-        let layouts: Option<Vec<_>> = verbose.then(|| found.iter().map(layout).collect());
-        Ok(view::containers(pool, &found, layouts.as_deref()))
+        let details: Option<Vec<_>> = verbose.then(|| found.iter().map(look).collect());
+        Ok(view::containers(pool, &found, details.as_deref()))
     }
 
     pub fn cont_destroy(&self, which: &ContArgs, force: bool) -> Result<Outcome> {

@@ -196,16 +196,32 @@ fn snapshot_json(snapshot: &Snapshot) -> Value {
     json
 }
 
+/// What a verbose list tells of a container that can be opened.
+#[derive(Clone, Copy)]
+#[allow(missing_docs)]
+pub struct Details {
+    pub layout: u64,
+    pub used_bytes: Option<u64>,
+}
+
 /// What `container list` shows. `layouts`: that of each, where the user may know it, if they were asked for.
-pub fn containers(pool: &str, found: &[(Uuid, String)], layouts: Option<&[Option<u64>]>) -> Outcome {
-    let mut table = Table::new(if layouts.is_some() { &["UUID", "Label", "Layout"] } else { &["UUID", "Label"] });
+pub fn containers(pool: &str, found: &[(Uuid, String)], details: Option<&[Option<Details>]>) -> Outcome {
+    let mut table =
+        Table::new(if details.is_some() { &["UUID", "Label", "Layout", "Used"] } else { &["UUID", "Label"] });
     let mut json = Vec::new();
     for (at, (uuid, label)) in found.iter().enumerate() {
-        let layout = layouts.and_then(|all| all[at]).map(layout_name);
-        table.row([uuid.to_string(), label.clone(), layout.unwrap_or("-").into()]);
+        let details = details.and_then(|all| all[at]);
+        let (layout, used) = (details.map(|it| layout_name(it.layout)), details.and_then(|it| it.used_bytes));
+        table.row([
+            uuid.to_string(),
+            label.clone(),
+            layout.unwrap_or("-").into(),
+            used.map_or("-".into(), daos_common::size::print_size_decimal),
+        ]);
         json.push(json!({ "uuid": uuid.to_string(), "label": label }));
         if let Some(layout) = layout {
             json[at]["container_type"] = json!(layout);
+            json[at]["used_bytes"] = json!(used);
         }
     }
     match found.is_empty() {

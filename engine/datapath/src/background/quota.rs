@@ -220,7 +220,7 @@ impl Limited<'_> {
 /// # Errors
 /// Why the pool shard is out of service; `DF_INVAL`.
 pub async fn report(target: &Rc<Target>, request: TargetUsageRequest) -> Result<Option<TargetUsage>> {
-    let TargetUsageRequest { pool, cont, quota, reclaim } = request;
+    let TargetUsageRequest { pool, cont, quota, reclaim, counts } = request;
     let Ok(shard) = &target.shards.get(pool) else { return Ok(None) };
     shard.allowances.learn(cont, quota);
     let (mut used, mut is_claiming) = (Some(Amount::default()), false);
@@ -238,6 +238,31 @@ pub async fn report(target: &Rc<Target>, request: TargetUsageRequest) -> Result<
         };
         used.into_iter().for_each(|used| limited.allowance.lower_to(used));
         is_claiming = limited.allowance.is_claiming();
+    } else if counts {
+        used = count_until(target, shard, cont, target.runtime.now() + WORK_TIMEOUT)
+            .await?
+            .map(|usage| amount_of(usage, quota));
     }
+
     Ok(Some(TargetUsage { target: target.address(), stamp: target.clock.now(), used, is_claiming }))
+}
+
+/// Goes on counting what a container uses here; `None` if that isn't done by the deadline.
+///
+/// # Errors
+/// The shard is out of service.
+pub async fn count_until(
+    target: &Target,
+    shard: &PoolShard,
+    cont: Uuid,
+    deadline: std::time::Instant,
+) -> Result<Option<Usage>> {
+    loop {
+        let Some(opened) = shard.existing(cont)? else { return Ok(Some(Usage::default())) };
+        let usage = opened.vos.usage(COUNTED_AT_ONCE)?;
+        target.yield_turn().await;
+        if usage.is_some() || target.runtime.now() > deadline {
+            return Ok(usage);
+        }
+    }
 }
