@@ -55,7 +55,7 @@ export PATH := $(PATH):/usr/sbin:/sbin
 CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 
 # What `make test-long` runs.
-LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-lives lives sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx mounts glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
 
 .PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill histories-short abi released fixtures consumers io500 demo install \
@@ -202,6 +202,11 @@ sim-background: setup
 sim-leases: export DAOS_MD_CAP = 16
 sim-leases: setup
 	$(call SIM_SEEDS,--leases)
+
+sim-lives: export DAOS_MD_CAP = 16
+sim-lives: SEEDS ?= 500
+sim-lives: setup
+	$(call SIM_SEEDS,--lives)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness

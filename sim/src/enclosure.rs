@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-const CONFIG: &str = "daos_nvme.conf";
+pub(crate) const CONFIG: &str = "daos_nvme.conf";
 
 /// A tier of the configuration.
 #[derive(Clone, Copy, Debug)]
@@ -67,5 +67,17 @@ impl Enclosure {
     pub fn plug(&self, slot: usize, device: Arc<Device>) {
         emulated::attach(&self.path(slot), Some(device.clone()));
         self.slots.borrow_mut()[slot] = device;
+    }
+
+    /// Lists a blank device after the last one, from the engine's next start on.
+    pub(crate) fn add(&self, random: &mut StdRng) -> Result<()> {
+        let (slot, file) = (self.devices().len(), self.directory.join(CONFIG));
+        self.slots.borrow_mut().push(Device::new(StdRng::from_rng(random)));
+        self.plug(slot, self.device(slot));
+        let last = format!("{:?}", self.path(slot - 1));
+        Ok(std::fs::write(
+            &file,
+            std::fs::read_to_string(&file)?.replace(&last, &format!("{last}, {:?}", self.path(slot))),
+        )?)
     }
 }

@@ -27,6 +27,7 @@
 //! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
 //! | [`background`] | whether aggregation, rebuild, restarts and upgrades change anything that a client sees |
 //! | [`leases`] | whether caches stay right while their holders and the engines fail |
+//! | [`lives`] | a site that grows and renews its hardware, and loses a host or a rack after each step |
 //! | [`fault_matrix`] | each fault at each fail point |
 //! | [`verdict`] | whether all is in order afterwards |
 
@@ -43,6 +44,7 @@ pub mod growth;
 mod host;
 pub mod leases;
 pub mod ledger;
+pub mod lives;
 pub mod losses;
 pub mod management;
 mod observe;

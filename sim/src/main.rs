@@ -8,7 +8,7 @@ use daos_failpoints::planted::Bug;
 use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{background, growth, leases, losses, returns, run, service_faults, skew};
+use daos_sim::{background, growth, leases, lives, losses, returns, run, service_faults, skew};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -46,6 +46,9 @@ struct Options {
     /// Runs in which clients cache under leases, while holders pause and are cut off, and engines fail
     #[arg(long, conflicts_with_all = ["lost", "lasting", "disks", "services", "background"])]
     leases: bool,
+    /// Lives of a site: 30 steps of the runbooks, with the loss of a host or a rack after each
+    #[arg(long, conflicts_with_all = ["lost", "lasting", "disks", "services", "background", "leases"])]
+    lives: bool,
     /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
@@ -278,6 +281,8 @@ fn tell(seed: u64, options: &Options) -> bool {
         service_faults::tell_alone(seed, None)
     } else if options.background {
         background::tell_alone(seed, None)
+    } else if options.lives {
+        lives::tell_alone(seed, lives::STEPS)
     } else if options.leases {
         leases::tell_alone(seed, None)
     } else if options.lasting {

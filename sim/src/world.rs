@@ -33,7 +33,7 @@ use daos_wire::shards::Condition;
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -70,8 +70,19 @@ struct Life {
     _telemetry: Telemetry,
 }
 
+/// What a host has of its own. A change counts from its next start.
+#[derive(Clone, Default)]
+pub(crate) struct Profile {
+    /// If not as many as the others.
+    pub(crate) targets: Option<u32>,
+    pub(crate) fault_path: String,
+    /// Appended to its addresses.
+    pub(crate) subnet: String,
+}
+
 /// An engine's place in the system.
 struct Seat {
+    profile: RefCell<Profile>,
     directory: PathBuf,
     /// One for each target with MD-on-SSD; none with persistent memory.
     ssds: Vec<Ssd>,
@@ -194,6 +205,10 @@ impl World {
         self.seats[rank as usize].enclosure.as_ref()
     }
 
+    pub(crate) fn profile(&self, rank: u32) -> RefMut<'_, Profile> {
+        self.seats[rank as usize].profile.borrow_mut()
+    }
+
     /// Places for so many engines with persistent memory, on a network of this kind.
     ///
     /// # Errors
@@ -230,6 +245,7 @@ impl World {
             std::fs::create_dir(&directory)?;
             let ahead = Duration::from_millis(u64::from(rank) * 37 % 200);
             Ok(Seat {
+                profile: RefCell::default(),
                 directory,
                 ssds: Vec::new(),
                 enclosure: None,
@@ -363,12 +379,12 @@ impl World {
         let seat = &self.seats[rank as usize];
         let number = seat.lives.get();
         seat.lives.set(number + 1);
-        let owner =
-            Owner { system: SYSTEM.into(), engine: Uuid::from_u128(u128::from(rank) + 1), targets: self.targets };
+        let count = self.profile(rank).targets.unwrap_or(self.targets);
+        let owner = Owner { system: SYSTEM.into(), engine: Uuid::from_u128(u128::from(rank) + 1), targets: count };
         let tier = seat.enclosure.as_ref().map(|enclosure| enclosure.open(&owner)).transpose()?.flatten();
         let storage = Storage::open(&seat.directory, &seat.directory)?;
         let (server, mut callers) = ServerClient::new(self.directory.path());
-        let (clock, telemetry) = (Arc::new(Clock::new(clock::DEFAULT_MAX_JUMP)), Telemetry::private(self.targets));
+        let (clock, telemetry) = (Arc::new(Clock::new(clock::DEFAULT_MAX_JUMP)), Telemetry::private(count));
         let lease = Arc::new(ReadLease::alone());
         let setup = ServiceSetup {
             system: SYSTEM.into(),
@@ -388,13 +404,13 @@ impl World {
             pool_metrics: telemetry.pools(),
             devices: Vec::new(),
         };
-        let mut names = vec![format!("rank{rank}")];
+        let mut names = vec![format!("rank{rank}{}", self.profile(rank).subnet)];
         os::step_wall_clock(seat.step_s.get());
         let Opened { service, remote, stopped, serving } = Opened::new(setup, self.network.open(&names[0])?)?;
         os::step_wall_clock(0);
         serving.into_iter().for_each(daos_fabric::Task::detach);
         let (mut targets, mut ready) = (Vec::new(), Vec::new());
-        for index in 0..self.targets {
+        for index in 0..count {
             let setup = TargetSetup {
                 index,
                 clock: clock.clone(),
@@ -436,9 +452,12 @@ impl World {
     /// Makes an engine a member, and tells it its rank. Ranks are given in the order of the first joins.
     pub(crate) async fn join(&self, rank: u32, service: &Rc<Service>) -> Result<()> {
         let (uri, incarnation) = (service.node.runtime.endpoint().uri(), service.node.incarnation);
-        let request = mgmt::JoinReq { rank: u32::MAX, uri, incarnation, ..Default::default() };
-        let (uuid, address) = (Uuid::from_u128(u128::from(rank) + 1), format!("host{rank}:1"));
-        let join = |state: &State| membership::on_join(state, &request, (uuid, &address), rank == 0, false);
+        let Profile { targets, fault_path: srv_fault_domain, subnet } = self.profile(rank).clone();
+        let nctxs = 1 + targets.unwrap_or(self.targets);
+        let request = mgmt::JoinReq { rank: u32::MAX, uri, incarnation, nctxs, srv_fault_domain, ..Default::default() };
+        let (uuid, address) = (Uuid::from_u128(u128::from(rank) + 1), format!("host{rank}{subnet}:1"));
+        let join =
+            |state: &State| membership::on_join(state, &request, (uuid, &address), rank == 0, !subnet.is_empty());
         let state = self.management.commit(&self.narrator, join).await?;
         assert_eq!(state.member_by_uuid(uuid).map(|member| member.rank), Some(rank), "engines first start in order");
         let request = mgmt::SetRankReq { rank, map_version: state.map_version, ..Default::default() };
@@ -462,7 +481,7 @@ impl World {
     }
 
     /// Tells every engine that answers the group map.
-    async fn send_group_map(&self) {
+    pub(crate) async fn send_group_map(&self) {
         let request = self.group_map().encode_to_vec();
         for seat in self.seats.iter().filter(|seat| seat.hears()) {
             let service = seat.service();

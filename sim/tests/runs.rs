@@ -139,3 +139,12 @@ fn faults_at_fail_points() {
         assert!(outcome.violations.is_empty(), "{case}: {outcome:?}");
     }
 }
+
+/// Aim: a site loses nothing while it changes, on persistent memory and on disks. `make sim-lives` has whole lives.
+#[test]
+fn lives_of_a_site() {
+    for seed in 1..=2 {
+        let outcome = daos_sim::lives::tell_alone(seed, 4).expect("a world");
+        assert!(outcome.violations.is_empty() && outcome.faults == 4, "seed {seed}: {outcome:?}");
+    }
+}

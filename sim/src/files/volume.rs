@@ -45,7 +45,7 @@ fn version_of(inode: &[u8]) -> u64 {
 }
 
 /// Runs an operation on some bytes.
-async fn with_memory<T>(bytes: &mut [u8], operation: impl AsyncFnOnce(UserMemory) -> T) -> T {
+pub(crate) async fn with_memory<T>(bytes: &mut [u8], operation: impl AsyncFnOnce(UserMemory) -> T) -> T {
     // SAFETY: `bytes` outlives the operation, which is awaited here; a transaction copies them.
     operation(unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }).await
 }
