@@ -10,6 +10,7 @@ mod damage;
 mod diff;
 mod epochs;
 mod flips;
+mod growth;
 mod history;
 mod inspect;
 mod kill;

@@ -8,11 +8,11 @@ use std::os::unix::fs::MetadataExt;
 use uuid::Uuid;
 
 const ARENA_BYTES: u64 = 64 << 20;
-const VALUE_BYTES: u64 = 100_000;
-const CONT: Uuid = Uuid::from_u128(1);
+pub(super) const VALUE_BYTES: u64 = 100_000;
+pub(super) const CONT: Uuid = Uuid::from_u128(1);
 
 /// Writes values with these numbers until the store is full; the number behind the last.
-fn fill(pool: &VosPool, mut numbers: std::ops::Range<u64>) -> u64 {
+pub(super) fn fill(pool: &VosPool, mut numbers: std::ops::Range<u64>) -> u64 {
     let cont = pool.container(CONT, true).unwrap();
     let is_refused = |number: &u64| {
         let value = vec![*number as u8; VALUE_BYTES as usize];

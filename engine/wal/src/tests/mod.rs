@@ -3,6 +3,7 @@
 mod crash;
 mod damage;
 mod flushes;
+mod growth;
 mod machine;
 
 use crate::log::log_bytes;

@@ -1,5 +1,6 @@
 //! The life cycle of devices.
 
+mod growth;
 mod health;
 mod identity;
 mod rig;

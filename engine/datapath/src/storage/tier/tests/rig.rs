@@ -25,6 +25,7 @@ pub struct Disk(Mutex<Platter>);
 pub struct Platter {
     pub blocks: BTreeMap<u64, Vec<u8>>,
     pub latency: Duration,
+    pub added_bytes: u64,
     pub is_stalled: bool,
     pub fails_writes: bool,
     pub failing_flushes: u32,
@@ -43,7 +44,7 @@ fn fail_if(fails: bool) -> io::Result<()> {
 
 impl emulated::Disk for Disk {
     fn bytes(&self) -> u64 {
-        8 << 20
+        (8 << 20) + self.get().added_bytes
     }
 
     fn latency(&self, _: bool) -> Duration {
@@ -116,12 +117,17 @@ fn open(home: &Path, owner: &Owner, names: &[&str]) -> Tiers {
 
 impl Rig {
     pub fn new() -> Rig {
+        Rig::on(&["a", "b"])
+    }
+
+    /// With only these of the disks in `bdev_list`.
+    pub fn on(names: &[&str]) -> Rig {
         let (home, disks) = (tempfile::tempdir_in("/dev/shm").unwrap(), <[Arc<Disk>; 2]>::default());
         for (name, disk) in ["a", "b"].iter().zip(&disks) {
             emulated::attach(&home.path().join(name), Some(disk.clone()));
         }
         let owner = Owner { system: "test".into(), engine: Uuid::new_v4(), targets: 2 };
-        let tiers = open(home.path(), &owner, &["a", "b"]);
+        let tiers = open(home.path(), &owner, names);
         let (ring, clock) =
             (Ring::on_threads(2).unwrap(), Rc::new(Clock { start: Instant::now(), elapsed: Cell::default() }));
         let driver = RefCell::new(ring.drive(clock.clone()).boxed_local());
