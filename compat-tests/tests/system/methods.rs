@@ -42,6 +42,7 @@ const SOCKETS: [Door; 3] = [Door::Agent, Door::Server, Door::Engine];
 const REFUSED: &[(&str, &str, &str)] = &[
     ("/ctl.CtlSvc/CheckEngineRepair", "DER_NOSYS", ""),
     ("/ctl.CtlSvc/CollectLog", "DER_INVAL", r#""support", "collect-log""#),
+    ("/ctl.CtlSvc/EngineCall", "DER_INVAL", "def leader_without_engine"),
     ("/ctl.CtlSvc/SmdManage", "DER_INVAL", r#""storage", "led""#),
     ("/ctl.CtlSvc/StorageFormat", "DER_MISC", r#""storage", "format""#),
     ("/ctl.CtlSvc/StorageNvmeAddDevice", "DER_NOSYS", ""),
@@ -62,6 +63,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("/mgmt.MgmtSvc/SystemDrain", "DER_NONEXIST", r#""system", "drain""#),
     ("/mgmt.MgmtSvc/SystemErase", "DER_BUSY", r#""system", "erase""#),
     ("/mgmt.MgmtSvc/SystemExclude", "DER_NONEXIST", r#""system", "exclude""#),
+    ("/mgmt.MgmtSvc/SystemOkToStop", "DER_NONEXIST", "ok-to-stop"),
     ("/ms.Replicas/Tell", "DER_PROTO", "mgmt_svc_replicas"),
     ("CHK_DEREG_POOL", "DER_NOSYS", ""),
     ("CHK_LIST_POOL", "DER_NOSYS", ""),
@@ -76,6 +78,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("MGMT_CHK_SET_POLICY", "DER_NOSYS", ""),
     ("MGMT_CHK_START", "DER_NOSYS", ""),
     ("MGMT_CHK_STOP", "DER_NOSYS", ""),
+    ("MGMT_DEV_ADD", "DER_NONEXIST", "add nvme"),
     ("MGMT_DEV_REPLACE", "DER_INVAL", r#""storage", "replace""#),
     ("MGMT_DEV_SET_FAULTY", "DER_NONEXIST", r#""storage", "set""#),
     ("MGMT_LED_MANAGE", "DER_NONEXIST", r#""storage", "led""#),
@@ -109,12 +112,12 @@ const TAKEN: &[(&str, &str)] = &[
     ("mgmt.CheckSetPolicyReq", "flags"),
     ("mgmt.ContSetOwnerReq", "owner_user owner_group"),
     ("mgmt.EngineSecret", "enforced"),
-    ("mgmt.GetAttachInfoReq", "all_ranks interface domain"),
+    ("mgmt.GetAttachInfoReq", "all_ranks interface domain misses_rank"),
     ("mgmt.GetGroupStatusReq", "map_version"),
     ("mgmt.LeaderQueryReq", "hosts"),
     (
         "mgmt.PoolCreateReq",
-        "uuid user user_group fault_domains num_svc_reps total_bytes tier_ratio num_ranks mem_ratio",
+        "uuid user user_group fault_domains num_svc_reps total_bytes tier_ratio num_ranks mem_ratio rank_targets",
     ),
     ("mgmt.PoolDestroyReq", "recursive"),
     ("mgmt.PoolEvictReq", "destroy force_destroy machine"),
@@ -123,6 +126,9 @@ const TAKEN: &[(&str, &str)] = &[
     // An agent tells its log, not the program that ends.
     ("mgmt.PoolMonitorReq", "poolUUID poolHandleUUID jobid outlasts_agent"),
     ("mgmt.PoolQueryReq", "query_mask"),
+    ("mgmt.PoolOkToStopReq", "ranks down_ranks remove"),
+    ("mgmt.PoolResizeReq", "known_bytes"),
+    ("mgmt.PoolRetireReq", "ranks"),
     ("mgmt.PoolReintReq", "tier_bytes mem_ratio keep_last_copy"),
     ("mgmt.PoolSelfHealEvalReq", "sys_prop_val"),
     ("mgmt.SystemCleanupReq", "machine"),
@@ -418,9 +424,9 @@ fn hear(socket: &OwnedFd) -> Vec<u8> {
 #[test]
 fn refused_methods_are_called_elsewhere() {
     let mut sources = String::new();
-    for folder in ["compat-tests/tests/system", "compat-tests/src/access", "server/tests"] {
+    for folder in ["compat-tests/tests/system", "compat-tests/src/access", "server/tests", "compat-tests/drills"] {
         for path in std::fs::read_dir(tree().join(folder)).expect(folder).map(|entry| entry.expect("an entry").path()) {
-            if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("methods.rs") {
+            if path.extension().is_some_and(|it| it == "rs" || it == "py") && !path.ends_with("methods.rs") {
                 sources.push_str(&std::fs::read_to_string(&path).expect("a source"));
             }
         }

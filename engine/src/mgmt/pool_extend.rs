@@ -114,6 +114,9 @@ pub async fn resize(
     pool: Rc<PoolService>,
     request: mgmt::PoolResizeReq,
 ) -> Result<mgmt::PoolResizeResp> {
+    if request.tier_bytes.len() > 2 {
+        return Err(Der::INVAL.err("a pool has one or two tiers"));
+    }
     let (map, old) = (pool.db.map(), pool.db.target_size(&request.known_bytes)?);
     let (most, all) = (most_targets(&map), map.targets.iter().filter(|it| map.keeps_shards(it)).count() as u32);
     let new = |tier: usize| match (request.total_bytes, request.tier_bytes.get(tier)) {

@@ -123,6 +123,8 @@ impl Target {
                 .encode_to_vec()
         } else if is("poolsetprop") {
             PoolSetPropReq { properties, ..Default::default() }.encode_to_vec()
+        } else if is("poolresize") {
+            PoolResizeReq { tier_bytes: vec![72 << 20], ..Default::default() }.encode_to_vec()
         } else if is("poolextend") {
             PoolExtendReq { ranks: vec![0], tier_bytes, ..Default::default() }.encode_to_vec()
         } else if is("pooloverwriteacl") || is("poolupdateacl") {
