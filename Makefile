@@ -128,10 +128,13 @@ refusals: harness
 	$(NEXTEST) --run-ignored only -E 'test(refusals::)'
 
 disk-drill: setup stage
-	compat-tests/drills/run.sh $(STAGE) dead_disk
+	compat-tests/drills/run.sh $(STAGE) dead_disk disk_added hosts_retire leader_without_engine
 
 drills: setup stage
 	compat-tests/drills/run.sh $(STAGE) $(DRILLS)
+
+lives: setup stage
+	DRILLS_FILE=lives.py compat-tests/drills/run.sh $(STAGE)
 
 upgrade: setup stage
 	compat-tests/drills/upgrade.sh $(STAGE)

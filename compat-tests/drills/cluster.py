@@ -1,4 +1,4 @@
-"""A site for a drill: hosts on loopback ports, each with two targets on two loop devices that hold WAL, metadata and data."""
+"""A site for a drill: hosts on loopback ports, by default each with two targets on two loop devices that hold WAL, metadata and data."""
 
 import ctypes
 import fcntl
@@ -15,6 +15,7 @@ from pathlib import Path
 
 import launcher
 from launcher import ask, attempt, run, wait_for
+from manual import TRANSCRIPT, recorded
 
 HEALTH_LIMIT_S = 30
 DISK_BYTES = 4 << 30
@@ -27,6 +28,8 @@ LOOP_SET_STATUS64, LOOP_GET_STATUS64 = 0x4C04, 0x4C05
 LOOP_INFO_BYTES, LOOP_INFO_OFFSET_AT = 232, 24
 
 Operation = namedtuple("Operation", "outcome file errno seconds")
+#: What a host has. Without disks its pools are in memory.
+Shape = namedtuple("Shape", "targets disks rack", defaults=[2, 2, ""])
 
 
 def operations(text):
@@ -49,6 +52,10 @@ class Disk:
         info = bytearray(fcntl.ioctl(self.holder, LOOP_GET_STATUS64, bytes(LOOP_INFO_BYTES)))
         struct.pack_into("Q", info, LOOP_INFO_OFFSET_AT, DISK_BYTES)
         fcntl.ioctl(self.holder, LOOP_SET_STATUS64, bytes(info))
+
+    def enlarge(self):
+        os.truncate(self.image, self.image.stat().st_size + DISK_BYTES)
+        run(f"losetup --set-capacity {self.device}")
 
     def block_queue(self):
         """On a frozen file system only writes hang, but reads wait behind one. This one is to an unused block."""
@@ -74,22 +81,26 @@ class Disk:
 
 
 class Host(launcher.Host):
-    def __init__(self, home, images, interface, variables):
+    def __init__(self, home, images, interface, variables, shape):
         super().__init__(home)
         self.images, self.disks, self.made = images, {}, 0
         self.database = home / "control/daos_control/control_raft"
         self.command[:0] = ["env", *variables]
-        self.config["control_metadata"] = {"path": home / "control"}
         self.engine["fabric_iface"] = interface
         self.engine["env_vars"] += variables
-        self.engine["storage"].append({"class": "kdev", "bdev_list": [self.slot(0), self.slot(1)], "bdev_roles": ["wal", "meta", "data"]})
+        self.engine["targets"], self.rack = shape.targets, shape.rack
+        self.config["fault_path"] = f"{shape.rack}/{home.name}"
+        self.listed = [self.slot(slot) for slot in range(shape.disks)]
+        if self.listed:
+            self.config["control_metadata"] = {"path": home / "control"}
+            self.engine["storage"].append({"class": "kdev", "bdev_list": self.listed, "bdev_roles": ["wal", "meta", "data"]})
         self.install()
 
     def install(self):
         """New hardware."""
         shutil.rmtree(self.home, ignore_errors=True)
         (self.home / "control").mkdir(parents=True)
-        for slot in [0, 1]:
+        for slot in range(len(self.listed)):
             self.plug(slot, self.blank())
 
     def blank(self):
@@ -129,25 +140,47 @@ class Site(launcher.Cluster):
         super().__init__(top)
         self.images, self.load = {}, None
         self.faults, self.interfaces, self.variables = [], {}, {}
+        self.shapes, self.pools, self.bought = {}, ["tank"], 0
 
-    def start(self, hosts=4, pool="--scm-size 64MiB --nvme-size 2GiB", container=""):
-        top = self.top
+    def __exit__(self, *details):
+        (self.top / "transcript.out").write_text("".join(TRANSCRIPT))
+        super().__exit__(*details)
+
+    def new_host(self):
+        number, self.bought = self.bought, self.bought + 1
+        settings = self.interfaces.get(number, "lo"), self.variables.get(number, []), self.shapes.get(number, Shape())
+        return Host(self.top / f"host{number}", self.images.get(number, self.top), *settings)
+
+    def freezable_disks(self, number):
+        """Puts a host's disks on a file system of their own; its directory."""
+        slow = self.images[number] = self.top / "slow"
+        slow.mkdir()
+        for line in [f"truncate -s 2G {slow}.ext4", f"mkfs.ext4 -q {slow}.ext4", f"mount -o loop {slow}.ext4 {slow}"]:
+            run(line)
+        return slow
+
+    def separate_addresses(self, hosts):
+        """Gives the engine of host N the address 10.77.0.N+1."""
+        self.interfaces = {number: f"fabric{number}" for number in range(hosts)}
+        for number, name in self.interfaces.items():
+            run(f"ip link add {name} up type veth peer name port{number}")
+            run(f"ip link set port{number} up")
+            run(f"ip address add 10.77.0.{number + 1}/32 dev {name}")
+
+    def start(self, hosts=4, pool="--scm-size 64MiB --nvme-size 2GiB", container="", properties="rd_fac:1"):
         if self.interfaces:
             self.agent.config["include_fabric_ifaces"] = [self.interfaces[0]]
-        self.boot([
-            Host(top / f"host{number}", self.images.get(number, top), self.interfaces.get(number, "lo"), self.variables.get(number, []))
-            for number in range(hosts)
-        ])
-        run(f"dmg pool create tank --properties rd_fac:1 {pool}")
+        self.boot([self.new_host() for _ in range(hosts)])
+        run(f"dmg pool create tank --properties {properties} {pool}")
         wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
         run(f"daos container create tank files --type POSIX {container}")
         assert self.files("put") == {}
         self.start_load()
         self.await_health()
 
-    def files(self, verb, prefix="cold", count=COLD_FILES, container="files"):
+    def files(self, verb, prefix="cold", count=COLD_FILES, container="files", pool="tank"):
         """Writes or checks files; the errno of each that fails."""
-        done = operations(attempt(f"load {verb} tank {container} {prefix} {count}").stdout)
+        done = operations(attempt(f"load {verb} {pool} {container} {prefix} {count}").stdout)
         assert done and all(it.outcome != "wrong" for it in done), done
         failed = {it.file: int(it.errno) for it in done if it.outcome == "error"}
         assert failed or len(done) == count, done
@@ -185,7 +218,7 @@ class Site(launcher.Cluster):
     def await_problem(self, words):
         wait_for(f"the pool's state has {words!r}", lambda: any(words in it["text"] for it in self.pool().get("problems", [])))
 
-    def await_fault(self, kind, words=""):
+    def await_fault(self, kind, words="", limit_s=HEALTH_LIMIT_S):
         """To be called right after a fault: `dmg system health` has to name it in time, with a remedy, and to fail."""
 
         def is_named():
@@ -194,16 +227,22 @@ class Site(launcher.Cluster):
             return done.returncode == 1 and any(words in f"{it['subject']}: {it['detail']}" for it in found)
 
         began = time.monotonic()
-        wait_for(f"the health has {kind} {words}", is_named, HEALTH_LIMIT_S)
+        wait_for(f"the health has {kind} {words}", is_named, limit_s)
         self.faults.append(f"{kind} after {time.monotonic() - began:.0f} s")
+        recorded("dmg system health")
 
     def check_harmless(self, version):
         """For an event that must be no fault: the pool map still has this version."""
         assert self.pool()["version"] == version, "a target was excluded"
         self.faults.append("no fault")
 
-    def await_health(self):
-        wait_for("the system is healthy", lambda: attempt("dmg system health").returncode == 0, 3 * HEALTH_LIMIT_S)
+    def check_ready(self):
+        """For the end of a planned change."""
+        wait_for("the pool is ready", lambda: self.pool().get("state") == "Ready")
+        self.faults.append("ready")
+
+    def await_health(self, limit_s=3 * HEALTH_LIMIT_S):
+        wait_for("the system is healthy", lambda: attempt("dmg system health").returncode == 0, limit_s)
 
     def finish(self, outage):
         """Checks all data and the health; the longest pause of the load. Only in an outage may its operations have failed."""

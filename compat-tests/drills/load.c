@@ -4,6 +4,7 @@
  *   load put POOL CONT PREFIX COUNT     writes files, until one fails
  *   load check POOL CONT PREFIX COUNT   reads them
  *   load run POOL CONT PREFIX COUNT     reads and overwrites them in turn, until it is killed
+ *   load fill POOL CONT PREFIX COUNT    writes large files of zeros, until one fails
  *
  * One line for each operation: "ok", "error" or "wrong"; the file; the errno; the seconds that it took.
  */
@@ -72,6 +73,26 @@ static void run(const char *prefix, unsigned count)
 	}
 }
 
+static int fill(const char *prefix, unsigned number)
+{
+	static char zeros[3 << 20];
+	d_iov_t     iov;
+	d_sg_list_t sgl = {.sg_nr = 1, .sg_iovs = &iov};
+	dfs_obj_t  *file;
+	char        name[64];
+	int         rc;
+
+	snprintf(name, sizeof(name), "%s%u", prefix, number);
+	d_iov_set(&iov, zeros, sizeof(zeros));
+	rc = dfs_open(dfs, NULL, name, S_IFREG | 0644, O_RDWR | O_CREAT, 0, 0, NULL, &file);
+	if (rc == 0) {
+		rc = dfs_write(dfs, file, &sgl, 0, NULL);
+		dfs_release(file);
+	}
+	printf("%s %s %d 0\n", rc ? "error" : "ok", name, rc);
+	return rc;
+}
+
 int main(int argc, char **argv)
 {
 	int rc = argc == 6 ? dfs_init() : EINVAL;
@@ -86,7 +107,7 @@ int main(int argc, char **argv)
 	for (int number = 0; number < atoi(argv[5]); number++) {
 		if (!strcmp(argv[1], "check"))
 			operate(READ, argv[4], number, 1);
-		else if (operate(WRITE, argv[4], number, 1))
+		else if (strcmp(argv[1], "fill") ? operate(WRITE, argv[4], number, 1) : fill(argv[4], number))
 			break;
 	}
 	return dfs_disconnect(dfs) || dfs_fini();

@@ -8,7 +8,7 @@ here=$(dirname "$(realpath "$0")")
 if [ "$(id -u)" != 0 ] || [ ! -e /dev/loop-control ]; then
     exec "$here/../../scripts/cannot-run.sh" drills "they need root and loop devices"
 fi
-"$here/../../scripts/install.sh" e2fsprogs iproute2 mount procps
+"$here/../../scripts/install.sh" e2fsprogs iproute2 mount nftables procps
 # In memory: the times of a drill are those of the faults, not of a disk that four hosts share.
 work=$(mktemp -d -p /dev/shm drills.XXXXXX)
 programs=$(mktemp -d)

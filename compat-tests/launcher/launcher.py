@@ -183,12 +183,15 @@ class Cluster(contextlib.AbstractContextManager):
         for host in self.hosts:
             host.config["mgmt_svc_replicas"] = addresses
 
+    def write_hostlist(self) -> None:
+        control = {"hostlist": [host.address for host in self.hosts], "transport_config": {"allow_insecure": True}}
+        (self.top / "control.yml").write_text(json.dumps(control))
+
     def boot(self, hosts: list[Host]) -> None:
         """Starts and formats new hosts, and waits until all have joined."""
         self.hosts = hosts
         self.set_replicas(hosts[: 1 if len(hosts) < 3 else 3])
-        control = {"hostlist": [host.address for host in hosts], "transport_config": {"allow_insecure": True}}
-        (self.top / "control.yml").write_text(json.dumps(control))
+        self.write_hostlist()
         os.environ.update(DAOS_CONTROL_CONFIG=f"{self.top}/control.yml", DAOS_AGENT_DRPC_DIR=str(self.top))
         for host in hosts:
             host.start()
