@@ -105,8 +105,6 @@ pub mod co {
     pub const TIMES_CLASS: u32 = 0x1f03;
     /// See [`crate::placement::ObjectLayout`].
     pub const OBJECT_LAYOUT: u32 = 0x1f04;
-    /// Most shards in an erasure-coded group of a default class, by the pool's racks and hosts at its creation; 0: no limit.
-    pub const GROUP_WIDTH: u32 = 0x1f05;
 }
 
 /// Value of `compression` that upstream lacks.
@@ -367,7 +365,6 @@ pub const CONTAINER: &[Info] = &[
     info(co::QUOTA_OBJECTS, "quota_objects", "Quota of Objects (0: none)", Kind::Number(0, u64::MAX), Num(0), Always).json(),
     info(co::TIMES_CLASS, "times_class", "Class of Original Times", Kind::Number(0, U32), Num(0), ByApi),
     info(co::OBJECT_LAYOUT, "object_layout", "Object Layout", Kind::Choice(&[("classic", 0), ("compact", 1)]), Num(0), AtCreate),
-    info(co::GROUP_WIDTH, "group_width", "Widest Default Group", Kind::Number(0, U32), Num(0), Never),
 ];
 
 /// The table a number belongs to, and its entry there.

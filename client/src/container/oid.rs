@@ -21,8 +21,7 @@ impl Container {
     /// that this process has not seen yet is asked for: as [`Container::query`].
     pub fn generate_oid(&self, user: ObjectId, otype: u8, class: u32, hints: u32) -> Result<ObjectId> {
         let class = self.resolve_class(class)?;
-        let widest = self.number_prop(co::GROUP_WIDTH).map(|width| width as u32).filter(|width| *width > 0);
-        let generate = |around: &Surroundings| generate_within(user, otype, class, hints, around, widest);
+        let generate = |around: &Surroundings| oclass::generate_oid(user, otype, class, hints, around);
         let has_fixed_size =
             ObjectClass::from_id(class).is_ok_and(|it| class != 0 && it.groups() != oclass::GROUPS_MAX);
         match generate(&self.surroundings()?) {

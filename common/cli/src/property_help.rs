@@ -46,7 +46,6 @@ pub(crate) fn meaning(info: &Info) -> &'static str {
         co::QUOTA_OBJECTS => "Most objects that it may hold; 0: no limit",
         co::TIMES_CLASS => "Object class of a restored container's table of times",
         co::OBJECT_LAYOUT => "compact stores small files with their directory",
-        co::GROUP_WIDTH => "Most shards in a group of a default class; 0: no limit",
         po::EC_PDA | po::RP_PDA | po::PERF_DOMAIN | co::EC_PDA | co::RP_PDA | co::PERF_DOMAIN => {
             "No effect: placement knows no performance domains"
         }

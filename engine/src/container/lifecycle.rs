@@ -66,7 +66,7 @@ impl ContService {
         self.db.change(vec![Change::Cont(request.cont, Some(cont))])
     }
 
-    /// Records in a new container what decides its classes: the pool without the targets that have left for good, and its racks.
+    /// Records in a new container what decides its classes: the pool without the targets that have left for good.
     fn fit_to_pool(&self, cont: &mut Container) -> Result<()> {
         let (map, retired, level) = (self.db.map(), self.db.retired(), cont.spread().level);
         let has_left = |it: &Target| retired.has(it) || (it.wanted == Wanted::Drained && !map.keeps_shards(it));
@@ -80,11 +80,6 @@ impl ContService {
 cont.factor()
 )));
             }
-        }
-        if map.balancing.in_first_layout()
-            && let Some(width) = Placer::new(&map, level)?.widest_group(cont.factor())
-        {
-            cont.props.push(Prop { number: co::GROUP_WIDTH, value: PropValue::Number(width.into()) });
         }
         Ok(())
     }

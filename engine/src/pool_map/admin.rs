@@ -88,8 +88,7 @@ impl MapService {
             .filter(|cont| !cont.destroying && number(&cont.props, co::LAYOUT_TYPE) != CONT_LAYOUT_POSIX)
         {
             let (spread, factor) = (cont.spread(), number(&cont.props, co::REDUN_FAC) as u32);
-            let widest = Some(number(&cont.props, co::GROUP_WIDTH) as u32).filter(|width| *width > 0);
-            let class = oclass::choose_within(OTYPE_FILE, 0, &Placer::of(map, spread)?.surroundings(factor, 0), widest);
+            let class = oclass::choose(OTYPE_FILE, 0, &Placer::of(map, spread)?.surroundings(factor, 0));
             if let Ok(Redundancy::Erasure { data, .. }) = class.map(ObjectClass::redundancy)
                 && map.domains_in_service(spread.level) < u32::from(data)
             {

@@ -109,9 +109,7 @@ impl Tool {
 
     pub fn get_prop(&self, which: &ContArgs, names: Option<&str>) -> Result<Outcome> {
         let mut wanted: Vec<&'static Info> = match names {
-            None => {
-                CONTAINER.iter().filter(|info| ![co::TIMES_CLASS, co::GROUP_WIDTH].contains(&info.number)).collect()
-            }
+            None => CONTAINER.iter().filter(|info| info.number != co::TIMES_CLASS).collect(),
             Some(list) => {
                 options::names(Some(list)).iter().map(|key| props::by_key(CONTAINER, key)).collect::<Result<_>>()?
             }
