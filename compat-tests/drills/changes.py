@@ -128,6 +128,13 @@ def drain_without_room(site, row):
     site.await_fault("operation_failed", f"rank {host.rank}")
     assert "Drain failed" in row.run("pool query")
     assert not ask(f"system ok-to-stop --remove --ranks {host.rank}")["ok"]
+    # Nor is it drained by its death.
+    host.kill()
+    site.await_rebuild(2)
+    assert row.attempt("drain", host=host.address).returncode != 0
+    assert not ask(f"system ok-to-stop --remove --ranks {host.rank}")["ok"]
+    procedures.boot(host)
+    row.run("reintegrate", host=host.address)
     procedures.add_host(site)
     row.run("drain", host=host.address)
     row.run("reintegrate", host=host.address)

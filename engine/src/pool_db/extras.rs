@@ -123,11 +123,11 @@ impl PoolDb {
     pub(crate) fn failed_drains(&self) -> FailedDrains {
         let mut failed: FailedDrains = self.extra().ok().flatten().unwrap_or_default();
         if let Some(map) = &self.state.borrow().map {
-            let is_unprotected = |cont: &Container| cont.factor() == 0;
+            let may_be_left = |cont: &Container| cont.tolerated() == 0 || map.may_lack_spares(cont.spread().level);
             let cut_off = map.targets.iter().filter(|it| it.wanted == Wanted::Drained && it.keeps_unprotected());
-            for target in cut_off.filter(|_| self.state.borrow().cont_kinds().any(|(_, cont)| is_unprotected(cont))) {
+            for target in cut_off.filter(|_| self.state.borrow().cont_kinds().any(|(_, cont)| may_be_left(cont))) {
                 let reason = format!(
-                    "rank {} isn't drained: it is down, and has the only copy of data without redundancy; start it",
+                    "rank {} isn't drained: it is down, and may hold shards that could not be rebuilt; start it",
                     target.rank
                 );
                 failed.0.insert(target.rank, FailedDrain { map_version: map.version, reason });

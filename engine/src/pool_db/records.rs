@@ -27,7 +27,7 @@ use daos_common::lost::LostData;
 use daos_common::placement::ObjectLayout;
 use daos_common::placement::Spread;
 use daos_common::pool_map::{DomainKind, PoolMap};
-use daos_common::props::{Prop, co, number};
+use daos_common::props::{Prop, STATUS_ENFORCES_FACTOR, co, number, unpack_status};
 use daos_common::{Der, Epoch, ObjectId, Rank, Result, stored};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -117,6 +117,12 @@ impl Container {
     /// How many fault domains may fail at once.
     pub fn factor(&self) -> u32 {
         u32::try_from(number(&self.props, co::REDUN_FAC)).unwrap_or(0)
+    }
+
+    /// The failures that all its objects survive. Release 0.1 allowed classes below the redundancy factor.
+    pub(crate) fn tolerated(&self) -> u32 {
+        let (_, flags, _) = unpack_status(number(&self.props, co::STATUS));
+        if flags & STATUS_ENFORCES_FACTOR != 0 { self.factor() } else { 0 }
     }
 }
 

@@ -129,6 +129,10 @@ impl MapService {
         state.cont_kinds().map(|(_, it)| Protection { level: it.spread().level, factor: it.factor() }).collect()
     }
 
+    fn may_have_unprotected(&self) -> bool {
+        self.db.state.borrow().cont_kinds().any(|(_, it)| it.tolerated() < it.factor())
+    }
+
     /// The map without some targets, and without all that have a problem.
     fn without_unwell(&self, map: &PoolMap, ids: &[u32]) -> Result<PoolMap> {
         let (mut map, mut ids) = (map.clone(), ids.to_vec());
@@ -219,6 +223,7 @@ impl MapService {
         let condition = self.shards().problems.get(&id).map(|problem| problem.condition);
         Ok(match condition {
             None | Some(Condition::Serving) => Verdict::Serve,
+            Some(Condition::Failing) if self.may_have_unprotected() => Verdict::Kept,
             Some(Condition::Failing) if self.can_spare(map, &[id])? => Verdict::Dispensable,
             Some(Condition::Failing)
                 if fully_redundant.contains(&map.targets[id as usize].index) && self.is_within_factors(map)? =>

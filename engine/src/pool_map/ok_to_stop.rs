@@ -1,4 +1,5 @@
 //! A pool's answer to `dmg system ok-to-stop`. It counts fault domains against each container's `rd_fac`, whatever classes are in use.
+//! Containers of release 0.1 count as unprotected.
 
 use super::state::MapService;
 use crate::pool_db::props;
@@ -35,7 +36,8 @@ impl MapService {
         map.lose(&lost, 0)?;
         let state = self.db.state.borrow();
         let hit = state.conts_of_kinds(|cont| {
-            map.count_domains(cont.spread().level, |it| !it.is_read() && has_shards(it, cont.factor())) > cont.factor()
+            map.count_domains(cont.spread().level, |it| !it.is_read() && has_shards(it, cont.tolerated()))
+                > cont.tolerated()
         });
         let names = hit.iter().take(NAMED_MAX).map(|(uuid, cont)| match props::label(&cont.props, co::LABEL) {
             "" => uuid.to_string(),
@@ -54,7 +56,7 @@ impl MapService {
 
     /// Why data would have fewer copies than it is to have if some ranks never came back.
     pub(crate) fn obstacle_to_removal(&self, going: &[Rank]) -> Option<String> {
-        let factor = self.db.state.borrow().cont_kinds().map(|(_, cont)| cont.factor()).min().unwrap_or(1);
+        let factor = self.db.state.borrow().cont_kinds().map(|(_, cont)| cont.tolerated()).min().unwrap_or(1);
         let map = self.db.map();
         let rank = map
             .targets

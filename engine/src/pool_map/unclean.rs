@@ -41,7 +41,7 @@ impl Status {
     /// What decides whether the container with this status can have lost data.
     pub(super) fn exposure(self, cont: &Container) -> Exposure {
         Exposure {
-            tolerated: if self.flags & STATUS_ENFORCES_FACTOR != 0 { cont.factor() } else { 0 },
+            tolerated: cont.tolerated(),
             created: if self.flags == STATUS_ENFORCES_FACTOR { self.since } else { 0 },
         }
     }

@@ -60,10 +60,9 @@ impl Pools {
         reason::of_status(answer.status, "asking its service")?;
         // Only the targets know of groups that have less redundancy than the pool map says.
         let is_own = |it: &&Condition| it.subject.split(' ').take(2).eq(["pool", &pool.label]);
-        let is_needed = !answer.ranks.is_empty();
+        let is_needed = remove || !answer.ranks.is_empty();
         let matters = |it: &&Condition| {
-            (is_needed && (it.is(Kind::TooWide) || it.is(Kind::Unknown)))
-                || ((is_needed || remove) && (it.is(Kind::Frozen) || it.is(Kind::Unclean)))
+            is_needed && [Kind::TooWide, Kind::Unknown, Kind::Frozen, Kind::Unclean].iter().any(|kind| it.is(*kind))
         };
         answer
             .obstacles
