@@ -153,7 +153,7 @@ def racks(site, row):
     site.shapes = {number: Shape(1, 1, f"/rack{number % 3}") for number in range(6)}
     site.start(hosts=6, pool=SMALL, container="--file-oclass RP_2GX", properties="rd_fac:1,global_version:5")
     assert "placement" in row.run("system health")
-    assert "open handles" in attempt("dmg pool upgrade tank").stderr
+    assert "is 5" in run("dmg pool upgrade tank --wait")
     assert "is 6" in row.run("upgrade")
     survives(site, *site.hosts[2::3])
     site.check_ready()

@@ -131,6 +131,7 @@ const TAKEN: &[(&str, &str)] = &[
     ("mgmt.PoolRetireReq", "ranks"),
     ("mgmt.PoolReintReq", "tier_bytes mem_ratio keep_last_copy"),
     ("mgmt.PoolSelfHealEvalReq", "sys_prop_val"),
+    ("mgmt.PoolUpgradeReq", "balance"),
     ("mgmt.SystemCleanupReq", "machine"),
     ("mgmt.SystemQueryReq", "ranks hosts state_mask"),
     ("mgmt.SystemStartReq", "ranks hosts ignore_admin_excluded"),

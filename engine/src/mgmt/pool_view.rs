@@ -77,7 +77,7 @@ pub async fn query(
         dead_ranks: if asks(ASK_DEAD) { ranges(&dead) } else { String::new() },
         total_engines: map.ranks().count() as u32,
         pool_layout_ver: version,
-        upgrade_layout_ver: pool.next_version() as u32,
+        upgrade_layout_ver: version.max(props::POOL_VERSION as u32),
         state: mgmt::PoolServiceState::Ready as i32,
         svc_ldr: service.node.rank().0,
         svc_reps: pool.db.service_ranks().into_iter().map(|rank| rank.0).collect(),

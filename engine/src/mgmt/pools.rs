@@ -4,7 +4,7 @@ use super::answer::{done, run};
 use super::{pool_create, pool_extend, pool_view};
 use crate::mgmt::answer::Answer;
 use crate::pool::service::PoolService;
-use crate::pool::upgrade::Clients;
+use crate::pool::upgrade::Placement;
 use crate::pool_db::extras::{Extra, Retired};
 use crate::service::state::Service;
 use crate::shards::pool_client::is_elsewhere;
@@ -296,7 +296,12 @@ async fn drain(
 }
 
 async fn upgrade(service: Rc<Service>, pool: Rc<PoolService>, request: mgmt::PoolUpgradeReq) -> Result<mgmt::DaosResp> {
-    pool.upgrade(&service.cluster, if request.force { Clients::Upgraded } else { Clients::Unknown }).await?;
+    let placement = match (request.balance, request.force) {
+        (false, _) => Placement::Kept,
+        (true, false) => Placement::Balanced,
+        (true, true) => Placement::Forced,
+    };
+    pool.upgrade(&service.cluster, placement).await?;
     Ok(mgmt::DaosResp::default())
 }
 

@@ -3,7 +3,7 @@
 //! The property `upgrade_status` records the order, so every leader goes on with it, and a target that was away gets it with its rebuild.
 //! When all targets are done, `global_version` is raised.
 //!
-//! A second upgrade gives a pool on racks or unequal hosts balanced placement. That is a move of the pool map, and shuts older clients out.
+//! `--balance` gives a pool balanced placement. That is a move of the pool map, and shuts older clients out.
 
 use super::service::PoolService;
 use crate::membership::cluster::Cluster;
@@ -37,13 +37,18 @@ async fn upgrade_stores(cluster: &Rc<Cluster>, pool: Uuid, ranks: &[Rank]) -> Re
     Ok(!answers.contains(&false))
 }
 
-/// What the administrator says of the clients that have the pool open.
+/// Percent of a tier that may be used on any target when shards begin to move, since they take space in both places.
+const USED_MAX: u64 = 60;
+
+/// What an upgrade does to the placement.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Clients {
-    /// Some may be of an older release.
-    Unknown,
-    /// All know balanced placement.
-    Upgraded,
+pub enum Placement {
+    /// Nothing.
+    Kept,
+    /// It becomes balanced, if there is room for the move.
+    Balanced,
+    /// The same, however full the pool is.
+    Forced,
 }
 
 impl PoolService {
@@ -51,7 +56,7 @@ impl PoolService {
     ///
     /// # Errors
     /// `NOTSUPPORTED`: a rank is of an older release; `NOSPACE`: a target is too full; a rank doesn't answer.
-    pub async fn upgrade(self: &Rc<Self>, cluster: &Rc<Cluster>, clients: Clients) -> Result<()> {
+    pub async fn upgrade(self: &Rc<Self>, cluster: &Rc<Cluster>, placement: Placement) -> Result<()> {
         cluster.require_version(&self.db.all_ranks(), UPGRADES_SINCE).await.map_err(|error| match error.code() {
             Der::NOTSUPPORTED => error,
             _ => error.with_message(format!(
@@ -61,7 +66,11 @@ impl PoolService {
         })?;
         let is_newest = props::number(&self.db.props(), po::GLOBAL_VERSION) >= POOL_VERSION;
         match is_newest && !self.has_status(UpgradeStatus::Failed) {
-            true => self.begin_balancing(cluster, clients).await?,
+            true if placement == Placement::Kept => {}
+            true => self.begin_balancing(cluster, placement).await?,
+            false if placement != Placement::Kept => {
+                return Err(Der::INVAL.err("its stores have an older format; upgrade it without --balance first"));
+            }
             false => self.set_status(UpgradeStatus::InProgress)?,
         }
         self.resume_upgrade(cluster);
@@ -77,14 +86,6 @@ impl PoolService {
         }
     }
 
-    /// The `global_version` that the next upgrade leads to.
-    pub(crate) fn next_version(&self) -> u64 {
-        match props::number(&self.db.props(), po::GLOBAL_VERSION) {
-            POOL_VERSION if self.db.map().gains_by_balancing() => BALANCED_POOL_VERSION,
-            version => version.max(POOL_VERSION),
-        }
-    }
-
     /// Checks that a client with this version of the protocol can find the pool's shards.
     ///
     /// # Errors
@@ -97,17 +98,18 @@ impl PoolService {
         Ok(())
     }
 
-    async fn begin_balancing(&self, cluster: &Rc<Cluster>, clients: Clients) -> Result<()> {
-        let map = self.db.map();
-        if map.balancing != Balancing::Off || !map.gains_by_balancing() {
+    async fn begin_balancing(&self, cluster: &Rc<Cluster>, placement: Placement) -> Result<()> {
+        if self.db.map().balancing != Balancing::Off {
             return Ok(());
         }
         cluster.require_version(&self.db.all_ranks(), BALANCES_SINCE).await?;
-        if let (open @ 1.., Clients::Unknown) = (self.db.open_handles(), clients) {
-            return Err(Der::BUSY.err(format!(
-"the pool has {open} open handles, and clients of release 0.3 or older can't use it after this upgrade; upgrade all \
-                 clients, then add --force"
-)));
+        let space = self.space(cluster).await?;
+        let is_short = |tier: usize| {
+            space.free_min[tier] * u64::from(space.targets) < space.sum[tier].total / 100 * (100 - USED_MAX)
+        };
+        if placement != Placement::Forced && (0..2).any(is_short) {
+            let why = format!("a target is over {USED_MAX} % full, and shards take twice their space while they move");
+            return Err(Der::NOSPACE.err(why).or_remedy("remove data, run `dmg pool resize`, or add --force"));
         }
         let mut map = self.db.map();
         if !map

@@ -123,7 +123,7 @@ impl MapService {
                 Notice,
                 &format!("pool {pool}"),
                 detail,
-                format!("`dmg pool upgrade {pool}`, until its global_version is 6"),
+                format!("`dmg pool upgrade {pool} --balance`, once no client is of release 0.3 or older"),
             ));
         }
         found

@@ -260,7 +260,7 @@ async fn upgrade(site: &mut Site<'_>, index: usize) -> Result<()> {
     site.pools[index].is_balanced = true;
     let (victim, pool) = (site.any_host(), &site.pools[index]);
     let request =
-        mgmt::PoolUpgradeReq { id: pool.id.clone(), svc_ranks: site.ranks(), force: true, ..Default::default() };
+        mgmt::PoolUpgradeReq { id: pool.id.clone(), svc_ranks: site.ranks(), balance: true, ..Default::default() };
     with_crash(site, victim, 500, repeat(site, Method::PoolUpgrade, &request)).await?;
     let version = async || site.world.query_pool(&pool.label).await.map(|it| u64::from(it.pool_layout_ver));
     site.await_no(async || {

@@ -49,8 +49,11 @@ impl SelfHeal {
 pub struct Upgrade {
     /// Label or UUID of the pool
     pool: String,
-    /// Change the placement although the pool is open: no client is of release 0.3 or older
-    #[arg(short = 'f', long)]
+    /// Spread data by racks and by the sizes of hosts; clients of release 0.3 or older then can't use the pool
+    #[arg(long)]
+    balance: bool,
+    /// With --balance: even if targets are over 60 % full
+    #[arg(short = 'f', long, requires = "balance")]
     force: bool,
     #[command(flatten)]
     wait: Wait,
@@ -59,8 +62,13 @@ pub struct Upgrade {
 impl Upgrade {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
-        let request =
-            PoolUpgradeReq { sys: context.sys(), id: self.pool.clone(), svc_ranks: Vec::new(), force: self.force };
+        let request = PoolUpgradeReq {
+            sys: context.sys(),
+            id: self.pool.clone(),
+            svc_ranks: Vec::new(),
+            force: self.force,
+            balance: self.balance,
+        };
         let answer = context
             .mgmt("upgrading the pool", LONG_TIMEOUT, |mut client| {
                 let request = request.clone();
