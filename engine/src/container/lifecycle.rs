@@ -9,7 +9,7 @@ use crate::pool_db::records::{Change, ContHandle, Container};
 use crate::pool_map::unclean::Status;
 use daos_common::acl::perm;
 use daos_common::label::{ContName, check_label};
-use daos_common::placement::{ObjectLayout, Placer};
+use daos_common::placement::ObjectLayout;
 use daos_common::pool_map::{Target, Wanted};
 use daos_common::props::{CONTAINER, Prop, PropValue, co};
 use daos_common::props::{POOL_VERSION, po};
@@ -76,9 +76,10 @@ impl ContService {
                 cont.founders = map.founders_without(level, has_left);
             } else if map.count_domains(level, |it| it.is_placed() && !retired.has(it)) <= cont.factor() {
                 return Err(Der::INVAL.err(format!(
-"rd_fac:{} needs more than the {domains} fault domains that the pool has left; lower rd_fac, or extend the pool",
-cont.factor()
-)));
+                    "rd_fac:{} needs more than the {domains} fault domains that the pool has left; \
+                     lower rd_fac, or extend the pool",
+                    cont.factor()
+                )));
             }
         }
         Ok(())

@@ -45,6 +45,7 @@ impl Service {
         let Some((planned, mut copy)) = self.on_devices(move |tiers| tiers.begin_move(device)).await? else {
             return Ok(());
         };
+        self.serving_pools(planned.target).await?;
         for _ in 0..ROUNDS_MAX {
             let bytes;
             (copy, bytes) = self.copy_round(copy).await?;
@@ -55,19 +56,15 @@ impl Service {
         let _changing = self.changing.lock().await;
         let remote = self.node.targets.borrow()[planned.target as usize].clone();
         let records = self.shards.records.borrow().clone();
-        let mut pools = Vec::from_iter(
-            self.node.tiers()?.pools().into_iter().filter(|(_, targets)| targets.contains(&planned.target)),
-        );
-        pools.retain(|(pool, _)| records.contains_key(pool));
-
-        let pause = pools.iter().map(|&(pool, _)| {
-            remote.ask(&self.node.home, async move |target| shards::pause_shard(&target, pool).await)
-        });
+        let pools = self.serving_pools(planned.target).await?;
+        let pause = pools
+            .iter()
+            .map(|&pool| remote.ask(&self.node.home, async move |target| shards::pause_shard(&target, pool).await));
         let moved = match join_all(pause).await.into_iter().collect::<Result<()>>() {
             Ok(()) => self.finish_move(planned, copy).await,
             Err(error) => Err(error),
         };
-        let resume = pools.iter().map(|&(pool, _)| {
+        let resume = pools.iter().map(|&pool| {
             let path = Storage::target_path(&self.node.storage.directory(pool), planned.target);
             let blob_bytes = records[&pool].blob_bytes;
             remote.ask(&self.node.home, async move |target| {
@@ -75,6 +72,21 @@ impl Service {
             })
         });
         join_all(resume).await.into_iter().fold(moved, Result::and)
+    }
+
+    /// The pools with blobs of a target, if its shards of them all serve.
+    async fn serving_pools(&self, index: u32) -> Result<Vec<Uuid>> {
+        let mut pools = self.node.tiers()?.pools();
+        pools.retain(|pool, targets| targets.contains(&index) && self.shards.records.borrow().contains_key(pool));
+        let remote = self.node.targets.borrow()[index as usize].clone();
+        remote
+            .ask(&self.node.home, async move |target| {
+                let check = |pool| {
+                    target.shards.get(pool)?.store().map(|_| pool).map_err(|error| error.at(format!("pool {pool}")))
+                };
+                pools.into_keys().map(check).collect()
+            })
+            .await
     }
 
     async fn finish_move(&self, planned: Move, copy: BlobCopy) -> Result<()> {

@@ -29,7 +29,7 @@ impl Plan {
     fn of(target: &Target, pool: Uuid, wanted: TierBytes) -> Result<Plan> {
         let shard = target.shards.get(pool)?;
         let Ok(store) = shard.store() else { return Ok(Plan::Later) };
-        let grow = |sizes: TierBytes| Plan::Grow { sizes, more_memory: sizes.arena - store.vos.arena_bytes() };
+        let grow = |sizes: TierBytes| Plan::Grow { sizes, more_memory: sizes.arena - store.vos.backed_bytes() };
         Ok(store.vos.grown_sizes(wanted)?.map_or(Plan::LargeEnough, grow))
     }
 }

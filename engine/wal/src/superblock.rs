@@ -132,6 +132,6 @@ mod tests {
     /// Aim: this version of the format has fixtures.
     #[test]
     fn stored_format() {
-        daos_formats::Format::new("journal", super::VERSION).check();
+        daos_formats::Format::new("journal", super::GROWN_VERSION).check();
     }
 }

@@ -210,6 +210,9 @@ impl Media {
         if vos.pool() != pool {
             return Err(Der::DF_INVAL.err(format!("the store belongs to pool {}, not {pool}", vos.pool())));
         }
+        if blob.is_none() && vos.space().blob_total > 0 {
+            return Err(Der::NONEXIST.err("the store has a data tier, but no blob of it was found"));
+        }
         Ok(Store { vos, blob, kept, blobs })
     }
 

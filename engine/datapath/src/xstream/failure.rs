@@ -4,8 +4,9 @@ use crate::shard::pool_shard::PoolShard;
 use crate::storage::tier::devices::FaultKind;
 use crate::xstream::state::Target;
 use crate::xstream::trouble::Streak;
+
 use daos_common::pool_map::ComponentState;
-use daos_common::{Der, Error};
+use daos_common::{Cause, Der, Error};
 use daos_wire::shards::Verdict;
 use uuid::Uuid;
 
@@ -45,7 +46,7 @@ impl Target {
         );
         let Some(shard) = is_of_storage.then(|| self.shards.get(pool).ok()).flatten() else { return error };
         // A quota is its container's own business.
-        if error.code() == Der::NOSPACE && !error.message().contains("quota") {
+        if error.code() == Der::NOSPACE && error.known_cause() != Some(Cause::QuotaExceeded) {
             let streak = Streak::extend(self.load.refused.take().map(|(streak, ..)| streak), self.runtime.now());
             self.load.refused.replace(Some((streak, pool, error.clone())));
         }

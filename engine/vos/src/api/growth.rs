@@ -17,6 +17,11 @@ impl VosPool {
         Ok(grown.map(|layout| TierBytes { arena: layout.arena_bytes, blob: layout.blob_bytes }))
     }
 
+    /// The bytes of the arena that have blocks. Growth gives a thin store all of them.
+    pub fn backed_bytes(&self) -> u64 {
+        self.inner.state.borrow().arena.backed_bytes()
+    }
+
     /// Grows the closed store in a file. It blocks.
     ///
     /// # Errors

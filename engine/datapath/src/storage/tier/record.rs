@@ -108,6 +108,6 @@ mod tests {
     #[test]
     fn stored_format() {
         daos_formats::Format::new("device-marks", 1u8).record::<Marks>(MARKS).check();
-        daos_formats::Format::new("device-slots", VERSION).record::<Slots>(SLOTS).check();
+        daos_formats::Format::new("device-slots", MOVED_VERSION).record::<Slots>(SLOTS).check();
     }
 }

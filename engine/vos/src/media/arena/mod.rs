@@ -246,6 +246,10 @@ impl Arena {
         Ok(())
     }
 
+    pub(crate) fn backed_bytes(&self) -> u64 {
+        self.map.backed_bytes().min(self.layout.arena_bytes)
+    }
+
     /// Makes the file as long as a grown layout needs. The arena has to be opened again.
     pub(crate) fn extend_file(mut self, grown: &Layout, provisioning: Provisioning) -> Result<()> {
         // The spare slot may be what explains the length that an interrupted growth has left.
@@ -258,6 +262,7 @@ impl Arena {
     /// Writes the slot and the maps of a grown layout, which don't count yet. The mapping has room for them.
     pub(crate) fn stage_growth(&mut self, grown: &Layout) -> Result<()> {
         self.map.check(0, grown.arena_bytes)?;
+        self.map.check_headroom(grown.maps().end)?;
         self.map.back(grown.maps().end)?;
         self.store_slot(grown)?;
         self.store_durably(grown.map_off, &grown.maps_from(&self.layout, self)?)
