@@ -21,7 +21,7 @@ from launcher import LIMIT_S, DevSystem, ask, dev_system, run, wait_for
 HERE = Path(__file__).resolve().parent
 ON_SSD = ["--engines", "3", "--md-on-ssd"]
 #: Options of `daos_server dev`, by system.
-SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD, "three-frozen": ON_SSD}
+SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD, "three-frozen": ON_SSD, "three-grown": ON_SSD}
 #: What the engines of a killed system have to log when it is opened: else the fixture doesn't test recovery.
 RECOVERY = ["replayed the metadata log", "is prepared"]
 #: What a start writes anew, and what only tells about the host that it ran on.
@@ -63,7 +63,14 @@ def record(name: str, archive: Path) -> None:
     with tempfile.TemporaryDirectory(dir="/var/tmp") as temporary:
         directory = Path(temporary).resolve() / "system"
         with dev_system(directory, *SYSTEMS[name], "--size=256M") as system:
+            if name.endswith("grown"):
+                run("dmg pool destroy dev --recursive", system.environment)
+                run("dmg pool create dev --scm-size 128MiB --nvme-size 2GiB", system.environment)
+                run("dmg pool update-acl dev --entry A::EVERYONE@:rw", system.environment)
             contents(system, "write")
+            if name.endswith("grown"):
+                run("dmg pool resize dev --scm-size 160MiB --nvme-size 2500MiB", system.environment)
+                run("dmg pool upgrade dev --balance --wait", system.environment)
             if name == "one-in-memory":
                 contents(system, "abandon")
             if name.endswith("killed"):

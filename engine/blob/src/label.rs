@@ -199,6 +199,6 @@ mod tests {
     /// Aim: this version of the format has fixtures.
     #[test]
     fn stored_format() {
-        daos_formats::Format::new("device-label", VERSION).check();
+        daos_formats::Format::new("device-label", MOVED_VERSION).check();
     }
 }

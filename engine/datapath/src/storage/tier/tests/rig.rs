@@ -97,7 +97,7 @@ pub struct Rig {
     pub home: tempfile::TempDir,
     pub disks: [Arc<Disk>; 2],
     pub tiers: Tiers,
-    owner: Owner,
+    pub owner: Owner,
     ring: Ring,
     clock: Rc<Clock>,
     driver: RefCell<LocalBoxFuture<'static, ()>>,
