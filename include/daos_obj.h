@@ -237,7 +237,7 @@ int daos_obj_fetch(daos_handle_t oh, daos_handle_t th, uint64_t flags, daos_key_
  * \param[in] cid  Class (OC_), one that was registered, or OC_UNKNOWN (0): chosen for type, hints, the
  *     container's redundancy factor and the pool's size. GX classes get as many groups as fit.
  * \param[in] hints  DAOS_OCH_ bits: wanted redundancy and number of groups; count for OC_UNKNOWN only.
- * \param[in] args  Reserved; 0.
+ * \param[in] args  Reserved for libdfs; 0.
  * \return 0; -DER_NO_HDL: no such container handle; -DER_INVAL: oid is NULL, no such type, class or hint, or
  *     the pool has too few domains or targets for the class.
  */
