@@ -6,7 +6,7 @@ import re
 import procedures
 from cluster import Shape
 from launcher import ask, attempt, run, wait_for
-from manual import drill
+from manual import drill, runbooks
 
 SMALL = "--scm-size 64MiB"
 
@@ -117,6 +117,12 @@ def hosts_retire(site, row):
     run("daos container create tank later --type POSIX")
     assert site.files("put", container="later") == {}
     survives(site, site.hosts[2])
+    # A retired host is no failure, beside which another might cost data.
+    host, runbook = site.hosts[1], runbooks()["a device has failed"]
+    host.disks[0].die()
+    site.await_rebuild(5)
+    procedures.replace_device(runbook, host, procedures.device(runbook, host, "EVICTED|UNPLUGGED"), 0)
+    site.await_rebuild(4)
 
 
 @drill("a drain has failed")
@@ -179,7 +185,8 @@ def pool_grows(site, row):
 @drill("a pool needs more room")
 def unequal_hosts_fill(site, row):
     site.shapes = {number: Shape(targets=2 << number % 3, disks=0) for number in range(12)}
-    site.start(hosts=12, pool="--scm-size 512MiB")
+    # Chunks are scaled down with the targets. With only some dozen shards on each, chance decides when the first is full.
+    site.start(hosts=12, pool="--scm-size 512MiB", container="--chunk-size 256KiB --properties ec_cell_sz:64KiB")
     site.load.kill()
     assert list(site.files("fill", "fill", 9999).values()) == [errno.ENOSPC]
     tier = site.pool()["tier_stats"][0]

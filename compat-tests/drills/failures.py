@@ -9,15 +9,13 @@ import time
 import mounts
 from launcher import ask, attempt, run, wait_for
 from manual import drill, runbooks
-from procedures import device
+from procedures import device, replace_device
 
 MAPPED = "--scm-size 64MiB --nvme-size 2GiB --mem-ratio 50%"
 
 
 def replace(site, row, host, old, slot):
-    host.plug(slot, host.blank())
-    said = row.run("replace nvme", host=host.address, old=old, new=device(row, host, "NEW"))
-    assert "WARNING" not in said, said
+    replace_device(row, host, old, slot)
     site.await_rebuild(0)
 
 

@@ -18,6 +18,12 @@ def device(runbook, host, states):
     return wait_for(f"a device is {states}", find)
 
 
+def replace_device(runbook, host, old, slot):
+    host.plug(slot, host.blank())
+    said = runbook.run("replace nvme", host=host.address, old=old, new=device(runbook, host, "NEW"))
+    assert "WARNING" not in said, said
+
+
 def shut_down(runbook, host):
     runbook.repeat("ok-to-stop", host=host.address)
     runbook.run("system stop", host=host.address)

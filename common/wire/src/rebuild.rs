@@ -300,3 +300,10 @@ impl RebuildChange {
         iods.map(|iod| iod.data_bytes().unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
     }
 }
+
+/// Asks a rank whether it has shards of groups that are too wide to have been rebuilt.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TooWideRequest {
+    /// The pool.
+    pub pool: Uuid,
+}

@@ -61,8 +61,6 @@ pub struct ShardReportRequest {
     pub rank: Rank,
     /// By target.
     pub shards: Vec<ShardReport>,
-    /// While some are failing: the targets that have no group which is too wide to have been rebuilt. Since version 26.
-    pub fully_redundant: Vec<u32>,
 }
 
 /// What the pool service makes of a [`ShardReport`].

@@ -4,11 +4,12 @@
 //! |---|---|
 //! | `target_size` | [`TargetSize`] |
 //! | `retired` | [`Retired`] |
+//! | `vacated` | [`Vacated`] |
 //! | `failed_drains` | [`FailedDrains`] |
 
 use super::db::PoolDb;
 use super::records::{Change, Container};
-use daos_common::pool_map::{ComponentState, Target, Wanted};
+use daos_common::pool_map::{ComponentState, PoolMap, Spared, Target, Wanted};
 use daos_common::{Der, Rank, Result, stored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -74,6 +75,14 @@ impl Retired {
     }
 }
 
+/// The targets of retired ranks on which no redundant group has been left a shard, each with its `out_version`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Vacated(pub(crate) BTreeMap<u32, u32>);
+
+impl Extra for Vacated {
+    const NAME: &str = "vacated";
+}
+
 /// Drains that were taken back. Each is kept until the next command about its rank.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct FailedDrains(pub(crate) BTreeMap<Rank, FailedDrain>);
@@ -119,6 +128,19 @@ impl PoolDb {
         self.extra().ok().flatten().unwrap_or_default()
     }
 
+    /// A map as if its vacated targets had never been in the pool: to count the failures of redundant groups, never for placement.
+    pub(crate) fn without_vacated(&self, map: &PoolMap) -> PoolMap {
+        let (mut map, Vacated(vacated)) = (map.clone(), self.extra().ok().flatten().unwrap_or_default());
+        for target in map
+            .targets
+            .iter_mut()
+            .filter(|it| it.state == ComponentState::DownOut && vacated.get(&it.id) == Some(&it.out_version))
+        {
+            (target.spared, target.spared_too) = (Spared::Absent, Spared::Absent);
+        }
+        map
+    }
+
     /// The drains that were taken back, or whose ranks have died; not those of retired ranks.
     pub(crate) fn failed_drains(&self) -> FailedDrains {
         let mut failed: FailedDrains = self.extra().ok().flatten().unwrap_or_default();
@@ -148,6 +170,7 @@ mod tests {
         let size = TargetSize { scm_bytes: 1, data_bytes: 2, mem_ratio: Some(0.5), has_grown: true };
         assert_eq!(stored::decode(&[15, 1, 2, 1, 0, 0, 0, 63, 1]), Ok(size));
         assert_eq!(stored::decode(&[15, 1, 7]), Ok(Retired([Rank(7)].into())));
+        assert_eq!(stored::decode(&[15, 1, 7, 9]), Ok(Vacated([(7, 9)].into())));
         let drain = FailedDrain { map_version: 9, reason: "x".into() };
         assert_eq!(stored::decode(&[15, 1, 7, 9, 1, b'x']), Ok(FailedDrains([(Rank(7), drain)].into())));
     }

@@ -70,7 +70,7 @@ impl MapService {
         cluster: &Rc<Cluster>,
         request: ShardReportRequest,
     ) -> Result<ShardReportReply> {
-        let ShardReportRequest { rank, shards, fully_redundant, .. } = request;
+        let ShardReportRequest { rank, shards, .. } = request;
         // None for a rank that is about to be added.
         let ids: Vec<u32> =
             self.db.state.borrow().map.iter().flat_map(|map| map.targets_of(rank)).map(|it| it.id).collect();
@@ -93,7 +93,7 @@ impl MapService {
             let allowed = if is_failing { Some(cluster.node.self_heal().await) } else { None };
             let map = self.db.map();
             for (verdict, id) in verdicts.iter_mut().zip(&ids) {
-                *verdict = self.verdict(cluster, &map, *id, &fully_redundant)?;
+                *verdict = self.verdict(cluster, &map, *id)?;
                 if *verdict == Verdict::Dispensable && !self.may_exclude(allowed) {
                     *verdict = Verdict::Kept;
                 }
@@ -146,13 +146,8 @@ impl MapService {
     /// Whether all data has enough shards on other targets that work.
     pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
         let map = self.without_unwell(map, ids)?;
-        Ok(self.protections().iter().all(|protection| protection.covers(&map)))
-    }
-
-    /// As [`MapService::can_spare`] of the targets with a problem, where no group is too wide to have been rebuilt.
-    fn is_within_factors(&self, map: &PoolMap) -> Result<bool> {
-        let map = self.without_unwell(map, &[])?;
-        Ok(self.protections().iter().all(|it| it.missing(&map, |target| !target.is_read()) <= it.factor))
+        let redundant = self.db.without_vacated(&map);
+        Ok(self.protections().iter().all(|it| it.covers(if it.factor > 0 { &redundant } else { &map })))
     }
 
     /// Whether some redundant container can go on without these targets.
@@ -219,17 +214,12 @@ impl MapService {
         Ok(())
     }
 
-    fn verdict(&self, cluster: &Cluster, map: &PoolMap, id: u32, fully_redundant: &[u32]) -> Result<Verdict> {
+    fn verdict(&self, cluster: &Cluster, map: &PoolMap, id: u32) -> Result<Verdict> {
         let condition = self.shards().problems.get(&id).map(|problem| problem.condition);
         Ok(match condition {
             None | Some(Condition::Serving) => Verdict::Serve,
             Some(Condition::Failing) if self.may_have_unprotected() => Verdict::Kept,
             Some(Condition::Failing) if self.can_spare(map, &[id])? => Verdict::Dispensable,
-            Some(Condition::Failing)
-                if fully_redundant.contains(&map.targets[id as usize].index) && self.is_within_factors(map)? =>
-            {
-                Verdict::Dispensable
-            }
             Some(Condition::Failing) => Verdict::Kept,
             _ if map.targets[id as usize].state.failed() => Verdict::Excluded,
             _ if cluster.may_exclude() => Verdict::Kept,

@@ -22,13 +22,16 @@ impl MapService {
     /// As [`PoolMap::wipe`].
     pub(super) fn write_off(&self, map: &mut PoolMap, losses: &mut Losses, ids: &[u32], loss: StoreLoss) -> Result<()> {
         let (before, mut scopes) = (map.clone(), HashMap::new());
+        let counted = self.db.without_vacated(&before);
         map.wipe(ids)?;
         let others = before.targets.iter().filter(|it| it.state.failed() && !ids.contains(&it.id));
         let last_failure = others.map(|it| it.out_version).max();
         for (uuid, cont) in self.db.state.borrow().live_conts() {
             let status = Status::of(cont);
             let key @ (level, tolerated) = (cont.spread().level, status.exposure(cont).tolerated);
-            let scope = scopes.entry(key).or_insert_with(|| Scope::of_wipe(&before, ids, level, tolerated));
+            let scope = scopes.entry(key).or_insert_with(|| {
+                Scope::of_wipe(if tolerated > 0 { &counted } else { &before }, ids, level, tolerated)
+            });
             let Some(scope) = *scope else { continue };
             losses.freeze(&before, uuid, cont.spread(), scope);
             if last_failure.is_some_and(|last| last <= status.since) {

@@ -18,5 +18,6 @@ pub(crate) mod self_heal;
 pub mod space;
 pub mod state;
 pub(crate) mod unclean;
+mod vacated;
 mod vertex_cover;
 mod watermarks;

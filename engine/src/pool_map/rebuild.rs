@@ -8,6 +8,7 @@ use super::state::Report;
 use super::unclean::Status;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::extras::{Extra, FailedDrain, FailedDrains};
+use crate::pool_db::records::Container;
 use crate::pool_map::state::MapService;
 use daos_common::checksum::Scheme;
 use daos_common::health::{Losses, Scope};
@@ -21,6 +22,13 @@ use daos_wire::rebuild::{RebuildCont, RebuildPlanReply, RebuildPlanRequest, Targ
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 use uuid::Uuid;
+
+/// A container's redundancy level, and the failures that all its objects survive.
+type ContKind = (DomainKind, u32);
+
+fn kind_of(cont: &Container) -> ContKind {
+    (cont.spread().level, cont.tolerated())
+}
 
 fn is_rebuilding(map: &PoolMap, losses: &Losses) -> bool {
     map.is_filling() || losses.recovering(map).next().is_some()
@@ -148,7 +156,9 @@ impl MapService {
         if let Some(Target { index, rank, .. }) = map.all_lost_later(own).find(is_expected) {
             return Err(Der::BUSY.err(format!("target {index} of rank {rank} was lost later and is not back")));
         }
-        let (mut losses, scopes) = (self.losses(), self.scopes(|level| Scope::of_reintegration(&map, own, level)));
+        let counted = self.db.without_vacated(&map);
+        let (mut losses, scopes) =
+            (self.losses(), self.scopes(|(level, _)| Scope::of_reintegration(&counted, own, level)));
         if map.leaving && !(scopes.is_empty() && skipped.is_empty()) {
             return Err(Der::BUSY.err("a rebuild is about to end"));
         }
@@ -177,7 +187,7 @@ impl MapService {
         }
         // Before the step: only the old map tells where the shards of groups without enough sources are.
         if moves && !map.leaving {
-            self.freeze(&map, &mut losses, skipped, &self.scopes(|level| Scope::of_move(&map, level)));
+            self.freeze(&map, &mut losses, skipped, &self.scopes_of_move(&map));
         }
         let has_new_homes = moves && !map.leaving && map.gives_new_homes();
         match moves {
@@ -208,8 +218,7 @@ impl MapService {
         let absent = self.absent.borrow();
         let is_expected = map.targets.iter().any(|target| target.state.failed() && !absent.is_lasting(target));
         let waits = is_expected || planted::is(Bug::OneFailureAtATime);
-        (self.has_destinations(map) || self.extends_first(map))
-            && (!waits || self.scopes(|level| Scope::of_move(map, level)).is_empty())
+        (self.has_destinations(map) || self.extends_first(map)) && (!waits || self.scopes_of_move(map).is_empty())
     }
 
     /// Whether shards that move have enough targets to go to that are there.
@@ -222,23 +231,25 @@ impl MapService {
         self.db.state.borrow().cont_kinds().map(|(_, cont)| cont.spread().level).collect()
     }
 
-    /// By the levels that containers have: what is to be frozen, if anything.
-    fn scopes(&self, scope: impl Fn(DomainKind) -> Option<Scope>) -> HashMap<DomainKind, Scope> {
-        self.levels().into_iter().filter_map(|level| Some((level, scope(level)?))).collect()
+    /// By the kinds of containers that there are: what is to be frozen, if anything.
+    fn scopes(&self, scope: impl Fn(ContKind) -> Option<Scope>) -> HashMap<ContKind, Scope> {
+        let kinds: HashSet<ContKind> = self.db.state.borrow().cont_kinds().map(|(_, cont)| kind_of(cont)).collect();
+        kinds.into_iter().filter_map(|kind| Some((kind, scope(kind)?))).collect()
     }
 
-    /// Freezes, by the map of before a step, the containers that were left out, and of the others what `scopes` says for their level.
-    fn freeze(
-        &self,
-        map: &PoolMap,
-        losses: &mut Losses,
-        skipped: &BTreeSet<Uuid>,
-        scopes: &HashMap<DomainKind, Scope>,
-    ) {
+    fn scopes_of_move(&self, map: &PoolMap) -> HashMap<ContKind, Scope> {
+        let counted = self.db.without_vacated(map);
+        self.scopes(|(level, tolerated)| match Scope::of_move(map, level)? {
+            Scope::Unprotected if tolerated == 0 => Some(Scope::Unprotected),
+            _ => counted.may_lack_sources(level).then_some(Scope::Redundant),
+        })
+    }
+
+    /// Freezes, by the map of before a step, the containers that were left out, and of the others what `scopes` says for their kind.
+    fn freeze(&self, map: &PoolMap, losses: &mut Losses, skipped: &BTreeSet<Uuid>, scopes: &HashMap<ContKind, Scope>) {
         let last_failure = map.targets.iter().filter(|it| it.state.failed()).map(|it| it.out_version).max();
         for (uuid, cont) in self.db.state.borrow().live_conts() {
-            let scope =
-                if skipped.contains(&uuid) { Some(Scope::All) } else { scopes.get(&cont.spread().level).copied() };
+            let scope = if skipped.contains(&uuid) { Some(Scope::All) } else { scopes.get(&kind_of(cont)).copied() };
             let Some(scope) = scope else { continue };
             losses.freeze(map, uuid, cont.spread(), scope);
             if last_failure.is_some_and(|last| last <= Status::of(cont).since) {

@@ -59,6 +59,7 @@ impl MapService {
     /// Looks after the ranks as long as this replica leads in this tenure.
     pub(crate) async fn watch_ranks(self: Rc<Self>, cluster: Rc<Cluster>) {
         cluster.node.runtime.spawn(self.db.clone().watch_replicas(cluster.clone())).detach();
+        cluster.node.runtime.spawn(self.clone().watch_retired(cluster.clone())).detach();
         self.absent.take();
         self.absent.borrow_mut().leases.begin(cluster.node.runtime.now());
         let (tenure, mut reminded) = (self.db.replica.tenure(), cluster.node.runtime.now());

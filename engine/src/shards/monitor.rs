@@ -10,6 +10,7 @@ use daos_datapath::rebuild::too_wide;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::xstream::state::Target;
 use daos_wire::Opcode;
+use daos_wire::rebuild::TooWideRequest;
 use daos_wire::shards::{Condition, ShardReport, ShardReportReply, ShardReportRequest, Verdict};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -118,15 +119,13 @@ impl RankPools {
         }
     }
 
-    /// The failing targets whose groups have all been rebuilt to their full width.
-    async fn fully_redundant(&self, pool: Uuid, reports: &[ShardReport]) -> Vec<u32> {
-        if reports.iter().all(|report| report.condition != Condition::Failing) {
-            return Vec::new();
-        }
+    /// Whether a target has a group that is too wide to have been rebuilt; `None` while one doesn't know.
+    pub async fn has_too_wide(&self, TooWideRequest { pool }: TooWideRequest) -> Option<bool> {
         let found = self
             .node
             .on_targets(move |target| async move { Ok(too_wide::containers(&target, &target.shards.get(pool)?)) });
-        (0..).zip(found.await).filter_map(|(index, found)| found.ok()??.is_empty().then_some(index)).collect()
+        let found = Vec::from_iter(found.await.into_iter().map(|found| Some(!found.ok()??.is_empty())));
+        if found.contains(&Some(true)) { Some(true) } else { found.into_iter().min()? }
     }
 
     /// Marks the devices faulty that have had too many errors, once no pool needs them.
@@ -190,8 +189,7 @@ impl RankPools {
     /// What reaching the pool service says.
     pub(super) async fn send_reports(self: &Rc<Self>, pool: Uuid, reports: &[ShardReport]) -> Result<ShardReportReply> {
         self.check_probation(pool, reports).await?;
-        let fully_redundant = self.fully_redundant(pool, reports).await;
-        let request = ShardReportRequest { pool, fully_redundant, rank: self.node.rank(), shards: reports.to_vec() };
+        let request = ShardReportRequest { pool, rank: self.node.rank(), shards: reports.to_vec() };
         match self.ask_pool_service(pool, Opcode::PoolShardReport, &request).await {
             // A leader of an older version neither verifies nor excludes shards.
             Err(error) if error.code() == Der::UNREG => {
