@@ -183,6 +183,20 @@ def pool_grows(site, row):
 
 
 @drill("a pool needs more room")
+def pool_grows_while_extended(site, row):
+    site.shapes = {3: Shape(targets=4)}
+    site.start(hosts=3, pool=SMALL)
+    site.pools = []
+    larger = procedures.add_host(site)
+    row.run("query usage")
+    run(f"dmg pool extend tank --ranks {larger.rank}")
+    row.run("--scm-size", meta="160MiB", data="4GiB")
+    wait_for("the sizes are those of the largest rank", lambda: tier_bytes(site) == [400 << 20, 10 << 30])
+    row.run("--size", size="12GB")
+    site.check_ready()
+
+
+@drill("a pool needs more room")
 def unequal_hosts_fill(site, row):
     site.shapes = {number: Shape(targets=2 << number % 3, disks=0) for number in range(12)}
     # Chunks are scaled down with the targets. With only some dozen shards on each, chance decides when the first is full.

@@ -73,5 +73,6 @@ def healing_off(site, row):
     run("dmg system set-prop self_heal:none")
     for subject in ["pool tank", "system"]:
         site.await_fault("self_heal", subject)
+    assert "self_heal" in str(ask("system ok-to-stop --ranks 1")["obstacles"])
     for words in ["pool set-prop", "system set-prop", "self-heal eval"]:
         row.run(words)

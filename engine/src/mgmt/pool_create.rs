@@ -10,7 +10,7 @@ use crate::pool_db::reconfiguration::{replicas_wanted, spread};
 use crate::service::state::Service;
 use daos_common::acl::{Acl, Entry, Ownership};
 use daos_common::label::check_label;
-use daos_common::pool_map::{Balancing, DomainKind, PoolMap, RankPlace};
+use daos_common::pool_map::{Balancing, DomainKind, PoolMap, RankPlace, Spared, Target};
 use daos_common::props::{Prop, PropValue, po};
 use daos_common::{Der, Rank, Result, props};
 use daos_proto::mgmt;
@@ -205,9 +205,14 @@ pub(super) async fn create_on(
     join_all(by_targets.into_iter().map(create)).await.into_iter().collect()
 }
 
+/// The targets that have shards when the move under way has ended.
+pub(super) fn future_targets(map: &PoolMap) -> impl Iterator<Item = &Target> {
+    map.targets.iter().filter(|it| (if map.leaving { it.spared } else { it.spared_too }) == Spared::None)
+}
+
 /// The number of targets of the largest rank that stays. Sizes for each rank are meant for such a one.
 pub(super) fn most_targets(map: &PoolMap) -> u32 {
-    map.targets.iter().filter(|target| map.keeps_shards(target)).map(|target| target.index + 1).max().unwrap_or(1)
+    future_targets(map).map(|target| target.index + 1).max().unwrap_or(1)
 }
 
 fn map(service: &Service, request: &mgmt::PoolCreateReq, ranks: &[Rank]) -> Result<PoolMap> {

@@ -1,7 +1,7 @@
 //! Extension of a pool: pool shards of it are made on further ranks, which then come into its map and get their part of the data. A
 //! rank whose storage was replaced gets a pool shard anew. A resize has the existing shards grow.
 
-use super::pool_create::{create_on, known, most_targets, until_known};
+use super::pool_create::{create_on, future_targets, known, most_targets, until_known};
 use crate::pool::service::PoolService;
 use crate::pool::upgrade::BALANCES_SINCE;
 use crate::pool_db::extras::TargetSize;
@@ -89,10 +89,17 @@ pub async fn reintegrate(
         && (request.target_idx.is_empty() || request.target_idx.iter().any(|index| *index >= targets))
     {
         return Err(Der::INVAL.err(format!(
-"rank {rank} has {targets} targets, but {in_map} in this pool; set `targets: {in_map}`, or add the host as a new rank"
-)));
+            "rank {rank} has {targets} targets, but {in_map} in this pool; \
+             set `targets: {in_map}`, or add the host as a new rank"
+        )));
     }
-    let data_bytes = pool.db.target_size(&request.tier_bytes).map_or(0, |size| size.times(targets)[1]);
+    // If the pool has grown, the rank goes by the blobs that it has, and grows afterwards.
+    let data_bytes = pool
+        .db
+        .target_size(&request.tier_bytes)
+        .ok()
+        .filter(|size| !size.has_grown)
+        .map_or(0, |size| size.times(targets)[1]);
     service.adopt_on(rank, &pool.db, data_bytes).await;
     let sizes = || {
         let mut sizes = shares(&service, &pool, &request.tier_bytes, targets)?;
@@ -118,7 +125,7 @@ pub async fn resize(
         return Err(Der::INVAL.err("a pool has one or two tiers"));
     }
     let (map, old) = (pool.db.map(), pool.db.target_size(&request.known_bytes)?);
-    let (most, all) = (most_targets(&map), map.targets.iter().filter(|it| map.keeps_shards(it)).count() as u32);
+    let (most, all) = (most_targets(&map), future_targets(&map).count() as u32);
     let new = |tier: usize| match (request.total_bytes, request.tier_bytes.get(tier)) {
         (0, None | Some(0)) => old.times(1)[tier],
         (0, Some(bytes)) => bytes / u64::from(most),
@@ -130,8 +137,9 @@ pub async fn resize(
     if new(0) < old.scm_bytes || new(1) < old.data_bytes {
         let [scm, data] = old.times(most).map(|bytes| bytes >> 20);
         return Err(Der::INVAL.err(format!(
-"a pool can't shrink: it has {scm} MiB of SCM and {data} MiB of NVMe on a rank; `dmg pool drain` gives up whole ranks"
-)));
+            "a pool can't shrink: it has {scm} MiB of SCM and {data} MiB of NVMe on a rank; \
+             `dmg pool drain` gives up whole ranks"
+        )));
     }
     let size = TargetSize { scm_bytes: new(0), data_bytes: new(1), has_grown: true, ..old };
     let pending_ranks = pool.resize(&service.cluster, size).await?.into_iter().map(|rank| rank.0).collect();

@@ -111,9 +111,16 @@ async fn route<Q: PoolCall, A: Answer>(service: &Rc<Service>, method: Method, bo
 /// Asks until a replica leads.
 async fn try_route(service: &Rc<Service>, method: Method, body: &[u8], id: &str, ranks: &[u32]) -> Result<Reply> {
     let began = service.node.runtime.now();
+    let mut ranks = ranks.to_vec();
     loop {
-        match try_once(service, method, body, id, ranks).await {
+        match try_once(service, method, body, id, &ranks).await {
             Err(error) if error.code() == Der::NOTLEADER && service.node.runtime.now() - began < ELECTION_LIMIT => {
+                // A new replica may lead, and only the pool's own ranks hear of those.
+                if service.shards.service_ranks(parse(id)?).unwrap_or_default().is_empty() {
+                    let mut up = service.cluster.group_ranks();
+                    up.retain(|rank| !ranks.contains(&rank.0) && service.cluster.check_up(*rank).is_ok());
+                    ranks.extend(up.into_iter().map(|rank| rank.0));
+                }
                 service.node.runtime.sleep(ELECTION_LOOK).await;
             }
             outcome => return outcome,
@@ -317,7 +324,7 @@ async fn ok_to_stop(
 ) -> Result<mgmt::OkToStopResp> {
     let going = Vec::from_iter(request.ranks.iter().copied().map(Rank));
     let is_down = |rank: Rank| request.down_ranks.contains(&rank.0) || service.cluster.check_up(rank).is_err();
-    let mut obstacles = pool.pool_map.obstacles_to_stop(&going, is_down)?;
+    let mut obstacles = pool.pool_map.obstacles_to_stop(&going, is_down, service.node.self_heal().await)?;
     obstacles.extend(pool.pool_map.obstacle_to_removal(&going).filter(|_| request.remove));
     let map = pool.db.map();
     let has_shards = |rank: &u32| map.targets_of(Rank(*rank)).iter().any(|it| it.state.takes_part());

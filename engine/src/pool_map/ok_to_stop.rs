@@ -2,6 +2,7 @@
 //! Containers of release 0.1 count as unprotected.
 
 use super::state::MapService;
+use crate::node::self_heal::Allowed;
 use crate::pool_db::props;
 use daos_common::pool_map::{Spared, Target};
 use daos_common::props::co;
@@ -15,7 +16,12 @@ impl MapService {
     ///
     /// # Errors
     /// As [`daos_common::pool_map::PoolMap::lose`].
-    pub(crate) fn obstacles_to_stop(&self, going: &[Rank], is_down: impl Fn(Rank) -> bool) -> Result<Vec<String>> {
+    pub(crate) fn obstacles_to_stop(
+        &self,
+        going: &[Rank],
+        is_down: impl Fn(Rank) -> bool,
+        system: Allowed,
+    ) -> Result<Vec<String>> {
         let is_away = |rank: Rank| going.contains(&rank) || is_down(rank);
         let (mut obstacles, voters) = (Vec::new(), self.db.service_ranks());
         let left = voters.iter().filter(|rank| !is_away(**rank)).count();
@@ -29,6 +35,10 @@ impl MapService {
         let mut map = self.db.map();
         if !map.targets.iter().any(|it| going.contains(&it.rank) && it.state.takes_part()) {
             return Ok(obstacles);
+        }
+        if !self.may_exclude(Some(system)) {
+            obstacles
+                .push("self_heal forbids their exclusion, so writes would wait; change that, or drain first".into());
         }
         let is_broken = |it: &Target| self.shards().problems.get(&it.id).is_some_and(|problem| problem.is_failure());
         let lost: Vec<u32> =

@@ -135,6 +135,7 @@ mod tests {
             "SystemEngineSecret",
             "SystemBackup",
             "HostHealth",
+            "EngineCall",
             "Join",
             "ClusterEvent",
             "PrepShutdownRanks",

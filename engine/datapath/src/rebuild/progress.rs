@@ -83,7 +83,9 @@ impl Progress {
 fn describe(failure: Option<&Error>) -> String {
     let Some(error) = failure else { return "it waits for the answers of other targets; see dmg system query".into() };
     match error.code() {
-        Der::NOSPACE => "the target is full; remove data or snapshots, or add ranks (dmg pool extend)".into(),
+        Der::NOSPACE => {
+            "the target is full; remove data or snapshots, or add space (dmg pool resize, dmg pool extend)".into()
+        }
         Der::TIMEDOUT | Der::UNREACH | Der::OOG => {
             "another rank doesn't answer; start or exclude it (see dmg system query)".into()
         }

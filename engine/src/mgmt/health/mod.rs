@@ -62,7 +62,11 @@ fn raised(active: Active, rank: Rank) -> Condition {
     let age_ms = active.age().as_millis() as u64;
     let conditions::Condition { kind, severity, subject, detail, remedy } = active.condition;
     // Or it would be merged with those of other ranks.
-    let subject = if subject.contains("rank") { subject } else { format!("{subject} on rank {rank}") };
+    let subject = if subject.contains("rank") || kind == conditions::Kind::Operation {
+        subject
+    } else {
+        format!("{subject} on rank {rank}")
+    };
     let kind = match kind {
         conditions::Kind::Clock => Kind::Clock,
         conditions::Kind::Link => Kind::Link,
