@@ -401,3 +401,25 @@ fn unreadable_sectors() {
         scene.compare(View::Newest, &data.part(2 * CHUNK, 2 * CHUNK)).await.unwrap();
     });
 }
+
+/// Aim: a drain keeps the only copy of a sector that can't be read.
+#[test]
+fn a_drain_waits_for_an_unreadable_sector() {
+    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
+    let world = || World::new(1, 3).unwrap().with_devices(2, &tiers, &mut StdRng::seed_from_u64(1)).unwrap();
+    Scene::play_in(world, 0, "S1", async |scene| {
+        let (data, place) = (scene.stored(1, Some(100), 4 * CHUNK).await, scene.place_of(0));
+        scene.world.sleep(SECOND).await;
+        let device = scene.world.enclosure(place.rank.0).unwrap().device(place.index as usize);
+        let (all, mut one) = (device.image(), device.image());
+        one.retain(|_, block| block[..] == data.bytes[CHUNK - 4096..CHUNK]);
+        assert_eq!(one.len(), 1);
+        device.restore(one);
+        device.break_sector();
+        device.restore(all);
+        assert!(scene.world.want("tank", place.rank.0, Wanted::Drained).await);
+        scene.world.sleep(120 * SECOND).await;
+        let pool = scene.world.query_pool("tank").await.unwrap();
+        assert!(pool.disabled_targets == 0 && pool.problems.iter().any(|it| it.stalls_rebuild), "{pool:?}");
+    });
+}

@@ -11,6 +11,8 @@ use crate::shard::pull_cursors::Pass;
 use crate::shard::repairs::Verdict;
 use crate::xstream::state::Target;
 use daos_common::checksum::{Scheme, SumBytes, Sums};
+use daos_common::oclass::{ObjectClass, Redundancy};
+use daos_common::pool_map::{self, Spared};
 use daos_common::{Der, Epoch, Error, Iod, Result, UnitOid, flags};
 use daos_erasure::Ranges;
 use daos_fabric::Incoming;
@@ -314,7 +316,24 @@ struct Salvaged {
 /// Whether a read has failed on damage, and not on a device that may work again in a moment.
 fn is_lasting(source: &Source<'_>, error: &Error) -> bool {
     error.code() == Der::CSUM
-        || (is_bad_copy(error) && source.shard.repairs.is_lasting(&source.suspect(), source.target.runtime.now()))
+        || (is_bad_copy(error)
+            && !can_wait(source)
+            && source.shard.repairs.is_lasting(&source.suspect(), source.target.runtime.now()))
+}
+
+/// Whether shards only move as planned, and no redundancy waits for them. The source is dropped afterwards, so such a move never gives
+/// up a sector that may be readable again.
+fn can_wait(source: &Source<'_>) -> bool {
+    let Some(map) = source.shard.map.get() else { return false };
+    let is_alone =
+        ObjectClass::from_id(source.oid.oid.class()).is_ok_and(|it| it.redundancy() == Redundancy::Replicas(1));
+    let is_urgent = |it: &pool_map::Target| match is_alone {
+        true => it.state.failed() && it.spared == Spared::None && it.is_moving(),
+        false => !it.is_read() && !it.spared.is_all(),
+    };
+    (map.moves_unprotected() || map.balancing.is_moving())
+        && !map.targets.iter().any(is_urgent)
+        && source.shard.map.health().losses.recovering(&map).next().is_none()
 }
 
 async fn read_or_repair(source: &Source<'_>, fetch: &Fetch, index: usize) -> Result<Salvaged> {
