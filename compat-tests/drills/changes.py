@@ -125,6 +125,18 @@ def hosts_retire(site, row):
     site.await_rebuild(4)
 
 
+@drill("a host is retired")
+def retired_host_returns(site, row):
+    site.start()
+    host = site.hosts[3]
+    procedures.retire_host(site, host)
+    host.install()
+    host.engine["targets"] = 3
+    assert procedures.add_host(site, host).rank == 4
+    procedures.maintain_host(host)
+    site.check_ready()
+
+
 @drill("a drain has failed")
 def drain_without_room(site, row):
     site.start(container="--file-oclass RP_4G1")

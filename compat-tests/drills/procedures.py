@@ -35,8 +35,8 @@ def boot(host):
     host.await_join()
 
 
-def add_host(site):
-    runbook, host = runbooks()["a host is added"], site.new_host()
+def add_host(site, host=None):
+    runbook, host = runbooks()["a host is added"], host or site.new_host()
     host.config["mgmt_svc_replicas"] = site.hosts[0].config["mgmt_svc_replicas"]
     site.hosts.append(host)
     site.write_hostlist()

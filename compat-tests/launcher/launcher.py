@@ -158,7 +158,7 @@ class Host(Service):
         super().start()
 
     def member(self) -> Config:
-        return next((it for it in ask("system query -v").get("members") or [] if it["addr"] == self.address), {})
+        return next((it for it in reversed(ask("system query -v").get("members") or []) if it["addr"] == self.address), {})
 
     def await_server(self) -> None:
         wait_for(f"{self.home.name} answers", lambda: attempt(f"dmg storage scan -l {self.address}").returncode == 0)

@@ -1,6 +1,7 @@
 //! The members that a request names by ranks and hosts.
 
 use crate::system::member::{Member, MemberState};
+use crate::system::membership::predecessor;
 use crate::system::ranks;
 use crate::system::state::State;
 use daos_common::{Der, Result};
@@ -37,9 +38,15 @@ pub(super) async fn select(state: &State, rank_text: &str, host_text: &str) -> R
         true => !resolved[host].is_disjoint(&resolved[member.address.as_str()]),
         false => is_named(member, host),
     };
+    // A retired host may have been added again.
+    let has_successor = |it: &Member| {
+        it.state == MemberState::AdminExcluded
+            && predecessor(state, &it.address, &it.uri).is_some_and(|last| last.rank != it.rank)
+    };
     let all = ranks_asked.is_empty() && hosts_asked.is_empty();
     let wanted = |member: &&Member| {
-        all || ranks_asked.contains(&member.rank) || hosts_asked.iter().any(|host| of_host(member, host))
+        all || ranks_asked.contains(&member.rank)
+            || (hosts_asked.iter().any(|host| of_host(member, host)) && !has_successor(member))
     };
     let members: Vec<Member> = state.members.values().filter(wanted).cloned().collect();
     let absent_ranks = ranks_asked.iter().copied().filter(|rank| !state.members.contains_key(rank));

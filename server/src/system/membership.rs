@@ -119,14 +119,13 @@ fn check_racks(state: &State, old: &Member, new: &Member) -> Result<()> {
     let racks = |member: &Member| {
         member.fault_domain.trim_end_matches('/').rsplit_once('/').unwrap_or_default().0.to_lowercase()
     };
-    match state.pools.values().find(|pool| pool.ranks.contains(&old.rank)) {
-Some(pool) if racks(old) != racks(new) => Err(Der::INVAL.err(format!(
-"rank {} has fault_path {:?}, but pool {} has placed its data by {:?}; set that again. To move a host to another rack, \
-             retire it and add it as a new rank",
-old.rank, new.fault_domain, pool.label, old.fault_domain
-))),
-_ => Ok(()),
-}
+    let Some(pool) = state.pools.values().find(|pool| pool.ranks.contains(&old.rank) && racks(old) != racks(new))
+    else {
+        return Ok(());
+    };
+    let (rank, new, old) = (old.rank, &new.fault_domain, &old.fault_domain);
+    let why = format!("rank {rank} has fault_path {new:?}, but pool {} has placed its data by {old:?}", pool.label);
+    Err(Der::INVAL.err(format!("{why}; set that again, or retire the host and add it as a new rank")))
 }
 
 fn rejoin(known: &Member, mut member: Member, request: &JoinReq, moves: bool) -> Result<Member> {
@@ -153,7 +152,9 @@ fn rejoin(known: &Member, mut member: Member, request: &JoinReq, moves: bool) ->
 }
 
 fn first_join(state: &State, mut member: Member, request: &JoinReq, founds: bool) -> Result<Member> {
-    if let Some(twin) = predecessor(state, &member.address, &member.uri) {
+    if let Some(twin) =
+        predecessor(state, &member.address, &member.uri).filter(|it| it.state != MemberState::AdminExcluded)
+    {
         return Err(Der::EXIST.err(format!(
             "rank {} has the same addresses ({}, {}) but another UUID: its storage was formatted again; `dmg system stop` \
              the engine and format it with --replace --force to take its place, or give it another port",
@@ -185,7 +186,8 @@ fn first_join(state: &State, mut member: Member, request: &JoinReq, founds: bool
 /// names can get other addresses.
 pub(crate) fn predecessor<'a>(state: &'a State, address: &str, uri: &str) -> Option<&'a Member> {
     let port = uri.rsplit(':').next();
-    state.members.values().find(|other| other.address == address && other.uri.rsplit(':').next() == port)
+    let there = state.members.values().filter(|other| other.address == address && other.uri.rsplit(':').next() == port);
+    there.max_by_key(|it| (it.state != MemberState::AdminExcluded, it.rank))
 }
 
 /// The new member in the place of the old one.
