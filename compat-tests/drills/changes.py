@@ -79,6 +79,7 @@ def maintenance(site, row):
     row.repeat("ok-to-stop", host=host.address)
     both = row.attempt("ok-to-stop", host=",".join(it.address for it in site.hosts[:2]))
     assert both.returncode != 0 and "management service" in both.stdout and "files" in both.stdout, both
+    assert "too few engines" in attempt("dmg system ok-to-stop --ranks 1-3").stdout
     put_unprotected(site)
     assert "scratch" in row.attempt("ok-to-stop", host=host.address).stdout
     procedures.maintain_host(host)

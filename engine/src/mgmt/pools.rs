@@ -11,6 +11,7 @@ use crate::shards::pool_client::is_elsewhere;
 use daos_common::acl::{Acl, Entry, Ownership, Principal};
 use daos_common::label::parse_name;
 use daos_common::{Der, Rank, Result};
+use daos_datapath::runtime::lease::may_exclude;
 use daos_proto::drpc::{Method, Reply, Status, decode_body};
 use daos_proto::{Message, mgmt};
 use daos_wire::Opcode;
@@ -328,6 +329,11 @@ async fn ok_to_stop(
     obstacles.extend(pool.pool_map.obstacle_to_removal(&going).filter(|_| request.remove));
     let map = pool.db.map();
     let has_shards = |rank: &u32| map.targets_of(Rank(*rank)).iter().any(|it| it.state.takes_part());
+    let group = service.cluster.group_ranks();
+    let silent = group.iter().filter(|rank| going.contains(rank) || is_down(**rank)).count();
+    if request.ranks.iter().any(has_shards) && !may_exclude(group.len().saturating_sub(1), silent) {
+        obstacles.push("too few engines would be left to exclude them, so writes would wait; stop fewer".into());
+    }
     Ok(mgmt::OkToStopResp { status: 0, obstacles, ranks: request.ranks.into_iter().filter(has_shards).collect() })
 }
 

@@ -131,6 +131,11 @@ fn needed(others: usize) -> usize {
     others.div_ceil(2).min(ENOUGH)
 }
 
+/// Whether an engine may exclude so many silent ones of all others.
+pub fn may_exclude(others: usize, silent: usize) -> bool {
+    others.saturating_sub(silent) >= needed(others) || silent <= needed(others)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
