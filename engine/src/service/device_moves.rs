@@ -28,6 +28,8 @@ impl Service {
                 Some(device) => self.move_one(*device).await,
                 None => Ok(()),
             };
+            // Its stores are being opened, as after a restart.
+            let outcome = outcome.or_else(|error| if error.code() == Der::INPROGRESS { Ok(()) } else { Err(error) });
             self.node.move_failure.replace(outcome.clone().err());
             match &outcome {
                 Ok(()) => alarm.clear(),

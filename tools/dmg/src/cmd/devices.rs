@@ -2,6 +2,7 @@
 
 use super::pool::mem_ratio;
 use super::storage::{by_host_json, error_lines, scan, scan_json};
+use super::wait::TIMEOUT;
 use crate::context::Progress;
 use crate::context::{ByHost, CALL_TIMEOUT, Context};
 use clap::{Args, Subcommand};
@@ -13,6 +14,7 @@ use daos_proto::ctl::{
     SetFaultyReq, SmdDevice, SmdManageReq, SmdManageResp, SmdQueryReq, SmdQueryResp, smd_manage_req::Op,
 };
 use serde_json::{Map, Value, json};
+use std::time::Instant;
 
 /// Selects all ranks.
 const ANY_RANK: u32 = u32::MAX;
@@ -396,13 +398,17 @@ impl Add {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
         let Add::Nvme { uuid, wait } = self;
-        let mut progress = Progress::new(context);
+        let (mut progress, mut was_copying) = (Progress::new(context), None);
         loop {
             let hosts = ask_to_manage(context, Op::Add(DevAddReq { uuid: uuid.clone() })).await;
             let results = hosts.answers.values().flat_map(|answer| &answer.ranks).flat_map(|rank| &rank.results);
             match results.flat_map(|result| &result.device).find(|device| wait && device.is_filling) {
                 Some(device) => {
+                    was_copying = Some(Instant::now());
                     progress.show(format!("Device {uuid}: copying; it has {} targets", device.tgt_ids.len())).await
+                }
+                None if hosts.answers.is_empty() && was_copying.is_some_and(|at| at.elapsed() < TIMEOUT) => {
+                    progress.show(format!("Device {uuid}: its engine doesn't answer")).await
                 }
                 None => return Ok(managed(&hosts)),
             }

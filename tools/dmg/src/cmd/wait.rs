@@ -13,7 +13,7 @@ use daos_proto::mgmt::{PoolGetPropReq, PoolQueryResp, PoolQueryTargetReq};
 use std::time::{Duration, Instant};
 
 /// How long a pool may fail to answer, or its rebuild report an obstacle.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// Looks, a second apart, for a rebuild that has not begun: a target may still be opening its store.
 const START_LOOKS: u32 = 15;
 
