@@ -306,4 +306,6 @@ impl RebuildChange {
 pub struct TooWideRequest {
     /// The pool.
     pub pool: Uuid,
+    /// A target with an older map doesn't know.
+    pub map_version: u32,
 }

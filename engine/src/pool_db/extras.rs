@@ -9,7 +9,7 @@
 
 use super::db::PoolDb;
 use super::records::{Change, Container};
-use daos_common::pool_map::{ComponentState, PoolMap, Spared, Target, Wanted};
+use daos_common::pool_map::{ComponentState, Target, Wanted};
 use daos_common::{Der, Rank, Result, stored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -126,19 +126,6 @@ impl PoolDb {
     /// The retired ranks. Without a readable record every rank counts.
     pub(crate) fn retired(&self) -> Retired {
         self.extra().ok().flatten().unwrap_or_default()
-    }
-
-    /// A map as if its vacated targets had never been in the pool: to count the failures of redundant groups, never for placement.
-    pub(crate) fn without_vacated(&self, map: &PoolMap) -> PoolMap {
-        let (mut map, Vacated(vacated)) = (map.clone(), self.extra().ok().flatten().unwrap_or_default());
-        for target in map
-            .targets
-            .iter_mut()
-            .filter(|it| it.state == ComponentState::DownOut && vacated.get(&it.id) == Some(&it.out_version))
-        {
-            (target.spared, target.spared_too) = (Spared::Absent, Spared::Absent);
-        }
-        map
     }
 
     /// The drains that were taken back, or whose ranks have died; not those of retired ranks.

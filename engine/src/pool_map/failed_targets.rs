@@ -146,7 +146,7 @@ impl MapService {
     /// Whether all data has enough shards on other targets that work.
     pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
         let map = self.without_unwell(map, ids)?;
-        let redundant = self.db.without_vacated(&map);
+        let redundant = self.without_vacated(&map);
         Ok(self.protections().iter().all(|it| it.covers(if it.factor > 0 { &redundant } else { &map })))
     }
 

@@ -22,7 +22,7 @@ impl MapService {
     /// As [`PoolMap::wipe`].
     pub(super) fn write_off(&self, map: &mut PoolMap, losses: &mut Losses, ids: &[u32], loss: StoreLoss) -> Result<()> {
         let (before, mut scopes) = (map.clone(), HashMap::new());
-        let counted = self.db.without_vacated(&before);
+        let counted = self.without_vacated(&before);
         map.wipe(ids)?;
         let others = before.targets.iter().filter(|it| it.state.failed() && !ids.contains(&it.id));
         let last_failure = others.map(|it| it.out_version).max();

@@ -156,7 +156,7 @@ impl MapService {
         if let Some(Target { index, rank, .. }) = map.all_lost_later(own).find(is_expected) {
             return Err(Der::BUSY.err(format!("target {index} of rank {rank} was lost later and is not back")));
         }
-        let counted = self.db.without_vacated(&map);
+        let counted = self.without_vacated(&map);
         let (mut losses, scopes) =
             (self.losses(), self.scopes(|(level, _)| Scope::of_reintegration(&counted, own, level)));
         if map.leaving && !(scopes.is_empty() && skipped.is_empty()) {
@@ -238,7 +238,7 @@ impl MapService {
     }
 
     fn scopes_of_move(&self, map: &PoolMap) -> HashMap<ContKind, Scope> {
-        let counted = self.db.without_vacated(map);
+        let counted = self.without_vacated(map);
         self.scopes(|(level, tolerated)| match Scope::of_move(map, level)? {
             Scope::Unprotected if tolerated == 0 => Some(Scope::Unprotected),
             _ => counted.may_lack_sources(level).then_some(Scope::Redundant),

@@ -239,6 +239,7 @@ impl MapService {
     fn to_rebuild(&self, map: &PoolMap, now: Instant) -> Vec<u32> {
         let absent = self.absent.borrow();
         if !map.targets.iter().any(Target::awaits_rebuild)
+            || self.awaits_vacated()
             || self.extends_first(map)
             || absent.excluded_at.is_some_and(|at| now.duration_since(at) < EXCLUSION_DELAY)
             || (planted::is(Bug::OneFailureAtATime) && map.may_lack_sources(DomainKind::Rank))

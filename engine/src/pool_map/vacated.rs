@@ -7,13 +7,17 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::extras::{Extra, Vacated};
 use crate::pool_map::state::MapService;
 use daos_common::Result;
-use daos_common::pool_map::{DomainKind, Spared, Target};
+use daos_common::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target};
 use daos_wire::Opcode;
 use daos_wire::rebuild::TooWideRequest;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 const PERIOD: Duration = Duration::from_secs(2);
+/// The same after a failure, and the rounds for which its rebuild waits for the answers.
+const PERIOD_AFTER_FAILURE: Duration = Duration::from_millis(250);
+const ROUNDS_MAX: u32 = 120;
 
 impl MapService {
     /// Runs as long as this replica leads in this tenure.
@@ -25,23 +29,60 @@ impl MapService {
             {
                 tracing::debug!("pool {}: {error}", self.db.pool);
             }
-            cluster.node.runtime.sleep(PERIOD).await;
+            let rounds = if self.doubts_vacated() { self.absent.borrow().vacated_rounds.saturating_add(1) } else { 0 };
+            self.absent.borrow_mut().vacated_rounds = rounds;
+            cluster.node.runtime.sleep(if self.awaits_vacated() { PERIOD_AFTER_FAILURE } else { PERIOD }).await;
         }
     }
 
+    fn vacated(&self) -> Vacated {
+        self.db.extra().ok().flatten().unwrap_or_default()
+    }
+
     fn has_retired(&self) -> bool {
-        !self.db.retired().0.is_empty()
-            || self.db.extra::<Vacated>().is_ok_and(|it| it.is_some_and(|it| !it.0.is_empty()))
+        !self.db.retired().0.is_empty() || !self.vacated().0.is_empty()
+    }
+
+    /// Whether targets have not looked since the last failure. A group that is too wide may have been made just before.
+    fn doubts_vacated(&self) -> bool {
+        let is_later = |it: &Target| it.out_version > self.absent.borrow().vacated_at;
+        !self.vacated().0.is_empty() && self.db.map().targets.iter().any(is_later)
+    }
+
+    /// Whether a rebuild is to wait for them, so that it needn't freeze anything.
+    pub(super) fn awaits_vacated(&self) -> bool {
+        self.doubts_vacated() && self.absent.borrow().vacated_rounds < ROUNDS_MAX
+    }
+
+    /// A map as if its vacated targets had never been in the pool: to count the failures of redundant groups, never for placement.
+    pub(super) fn without_vacated(&self, map: &PoolMap) -> PoolMap {
+        let (mut map, Vacated(vacated)) =
+            (map.clone(), if self.doubts_vacated() { Vacated::default() } else { self.vacated() });
+        for target in map
+            .targets
+            .iter_mut()
+            .filter(|it| it.state == ComponentState::DownOut && vacated.get(&it.id) == Some(&it.out_version))
+        {
+            (target.spared, target.spared_too) = (Spared::Absent, Spared::Absent);
+        }
+        map
     }
 
     async fn look_at_retired(&self, cluster: &Rc<Cluster>) -> Result<()> {
         let (map, retired) = (self.db.map(), self.db.retired());
         if !map.may_lack_spares(DomainKind::Node) {
+            self.absent.borrow_mut().vacated_at = map.version;
             return Ok(());
         }
-        let request = TooWideRequest { pool: self.db.pool };
-        let answers = cluster.broadcast::<_, Option<bool>>(&self.db.ranks(), Opcode::TargetTooWide, &request).await;
-        let answers = Vec::from_iter(answers.into_iter().map(|(_, answer)| answer.ok().flatten()));
+        let request = TooWideRequest { pool: self.db.pool, map_version: map.version };
+        let by_rank =
+            cluster.broadcast::<_, Vec<Option<bool>>>(&self.db.ranks(), Opcode::TargetTooWide, &request).await;
+        let by_rank = BTreeMap::from_iter(by_rank);
+        let answer = |it: &Target| *by_rank.get(&it.rank)?.as_ref().ok()?.get(it.index as usize)?;
+        let answers = Vec::from_iter(map.targets.iter().filter(|it| it.is_read()).map(answer));
+        if answers.iter().all(|answer| *answer == Some(false)) {
+            self.absent.borrow_mut().vacated_at = map.version;
+        }
         // Nobody may have seen a group whose other shards are away too.
         let is_seen = |it: &Target| it.is_read() || it.spared != Spared::None;
         let is_complete = !answers.contains(&None) && !map.is_moving() && map.targets.iter().all(is_seen);
@@ -52,6 +93,6 @@ impl MapService {
             }
             false => return Ok(()),
         };
-        if vacated == self.db.extra()?.unwrap_or_default() { Ok(()) } else { self.db.change(vec![vacated.change()?]) }
+        if vacated == self.vacated() { Ok(()) } else { self.db.change(vec![vacated.change()?]) }
     }
 }

@@ -119,13 +119,14 @@ impl RankPools {
         }
     }
 
-    /// Whether a target has a group that is too wide to have been rebuilt; `None` while one doesn't know.
-    pub async fn has_too_wide(&self, TooWideRequest { pool }: TooWideRequest) -> Option<bool> {
-        let found = self
-            .node
-            .on_targets(move |target| async move { Ok(too_wide::containers(&target, &target.shards.get(pool)?)) });
-        let found = Vec::from_iter(found.await.into_iter().map(|found| Some(!found.ok()??.is_empty())));
-        if found.contains(&Some(true)) { Some(true) } else { found.into_iter().min()? }
+    /// By target: whether it has a group that is too wide to have been rebuilt; `None` while it doesn't know.
+    pub async fn has_too_wide(&self, TooWideRequest { pool, map_version }: TooWideRequest) -> Vec<Option<bool>> {
+        let found = self.node.on_targets(move |target| async move {
+            let shard = target.shards.get(pool)?;
+            let is_current = shard.store().is_ok() && shard.map.get().is_some_and(|map| map.version >= map_version);
+            Ok(is_current.then(|| too_wide::containers(&target, &shard)).flatten())
+        });
+        found.await.into_iter().map(|found| Some(!found.ok()??.is_empty())).collect()
     }
 
     /// Marks the devices faulty that have had too many errors, once no pool needs them.
