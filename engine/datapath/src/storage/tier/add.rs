@@ -97,7 +97,11 @@ impl Tiers {
     /// # Errors
     /// The fault of any device; `IO`.
     pub fn begin_move(&self, to: Uuid) -> Result<Option<(Move, BlobCopy)>> {
-        self.purge(to)?;
+        // The space that the last target has left is free before the move counts as done.
+        let left = Vec::from_iter(
+            self.state().slots.iter().filter(|it| !it.record.vacated.is_empty()).map(|it| it.record.uuid),
+        );
+        left.into_iter().chain([to]).try_for_each(|uuid| self.purge(uuid))?;
         let state = self.state();
         let device = |uuid| {
             state.slot(uuid).and_then(|slot| slot.online().cloned().ok_or_else(|| self.outage(&state, slot).error))
