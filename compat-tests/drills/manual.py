@@ -1,13 +1,12 @@
 """The runbooks of docs/runbooks.md, whose commands the drills run as they are printed."""
 
 import functools
+import os
 import re
 from collections import namedtuple
 from pathlib import Path
 
 import launcher
-
-PAGE = Path(__file__).resolve().parents[2] / "docs/runbooks.md"
 
 Drill = namedtuple("Drill", "event outage play")
 DRILLS = {}
@@ -55,5 +54,5 @@ class Runbook:
 @functools.cache
 def runbooks():
     """By heading, which begins with a small letter here."""
-    sections = re.findall(r"^### (.+?)\n(.*?)(?=^##|\Z)", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    sections = re.findall(r"^### (.+?)\n(.*?)(?=^##|\Z)", Path(os.environ["RUNBOOKS"]).read_text(), re.MULTILINE | re.DOTALL)
     return {heading[0].lower() + heading[1:]: Runbook(text) for heading, text in sections}

@@ -18,6 +18,7 @@ for program in load records; do
 done
 cc -O1 -Wall -Werror -shared -fPIC "$here/clock.c" -o "$programs/clock.so"
 export PATH=$stage/bin:$programs:$PATH LD_LIBRARY_PATH=$stage/lib PYTHONPATH=$here/../launcher PYTHONDONTWRITEBYTECODE=1
+export RUNBOOKS="$here/../../docs/runbooks.md"
 file=$here/${DRILLS_FILE:-drills.py}
 all=$(python3 "$file")
 read -ra drills <<<"${*:-$all}"
