@@ -167,8 +167,7 @@ impl Growth<'_> {
         };
         self.step("start", start).await?;
         drop(services);
-        // Until the first probes of the ports are over.
-        world.sleep(Duration::from_secs(6)).await;
+        world.sleep(Duration::from_secs(5)).await;
 
         let last = world.engines() - 1;
         world.kill(last);

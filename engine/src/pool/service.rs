@@ -5,6 +5,7 @@ use super::unnamed_groups::UnnamedGroups;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::{LOOK, PoolDb};
+use crate::pool_db::extras::Extra;
 use crate::pool_db::props::Creation;
 use crate::pool_db::records::{Change, FORMAT_VERSION, FORMAT_WITHOUT_LOSSES, Meta};
 use crate::pool_db::state::State;
@@ -89,7 +90,7 @@ impl PoolService {
     }
 
     async fn try_to_found(self: &Rc<Self>, cluster: &Rc<Cluster>, creation: Creation) -> Result<()> {
-        let Creation { pool, mut map, props, service_ranks, created } = creation;
+        let Creation { pool, mut map, props, service_ranks, created, size } = creation;
         map.make_at(created);
         self.db.replica.found(&service_ranks).await?;
         let began = cluster.node.runtime.now();
@@ -106,7 +107,7 @@ impl PoolService {
                     let watermarks = self.pool_map.first_watermarks(map.targets.iter().map(|target| target.id))?;
                     let format = if map.balancing == Balancing::Off { FORMAT_WITHOUT_LOSSES } else { FORMAT_VERSION };
                     let meta = Meta { format, pool, service_ranks, created };
-                    let mut changes = vec![Change::Meta(meta), Change::Map(map), Change::Props(props)];
+                    let mut changes = vec![Change::Meta(meta), Change::Map(map), Change::Props(props), size.change()?];
                     changes.extend(watermarks);
                     self.db.change(changes)?;
                     cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();

@@ -1,5 +1,6 @@
 //! Properties: what a new pool or container gets, what may change, who owns it.
 
+use super::extras::TargetSize;
 use daos_common::acl::{Acl, Ownership, perm};
 use daos_common::data_format::DataFormat;
 use daos_common::pool_map::PoolMap;
@@ -12,6 +13,8 @@ pub(crate) const SCRUB_LAZY: u64 = 1;
 
 /// What a pool service is made with.
 pub struct Creation {
+    /// Of its targets.
+    pub(crate) size: TargetSize,
     /// The pool.
     pub pool: Uuid,
     /// Its first map.
