@@ -4,7 +4,7 @@ use super::pool_view::props_of;
 use super::pools::{destroy_everywhere, parse};
 use crate::pool::service::PoolService;
 use crate::pool::upgrade::{BALANCES_SINCE, UPGRADES_SINCE};
-use crate::pool_db::extras::TargetSize;
+use crate::pool_db::extras::{Extra, TargetSize};
 use crate::pool_db::props::Creation;
 use crate::pool_db::reconfiguration::{replicas_wanted, spread};
 use crate::service::state::Service;
@@ -120,7 +120,9 @@ async fn found_service(
             Der::CANCELED.err("another request destroys it")
         }
     })?;
-    replica.found(&service.cluster, Creation { pool, map, props, service_ranks, created, size }).await?;
+    replica
+        .found(&service.cluster, Creation { pool, map, props, service_ranks, created, size: size.change()? })
+        .await?;
     replica.pool_map.push_map(&service.cluster);
     Ok(())
 }

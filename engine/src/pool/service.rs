@@ -5,7 +5,6 @@ use super::unnamed_groups::UnnamedGroups;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::{LOOK, PoolDb};
-use crate::pool_db::extras::Extra;
 use crate::pool_db::props::Creation;
 use crate::pool_db::records::{Change, FORMAT_VERSION, FORMAT_WITHOUT_LOSSES, Meta};
 use crate::pool_db::state::State;
@@ -107,7 +106,7 @@ impl PoolService {
                     let watermarks = self.pool_map.first_watermarks(map.targets.iter().map(|target| target.id))?;
                     let format = if map.balancing == Balancing::Off { FORMAT_WITHOUT_LOSSES } else { FORMAT_VERSION };
                     let meta = Meta { format, pool, service_ranks, created };
-                    let mut changes = vec![Change::Meta(meta), Change::Map(map), Change::Props(props), size.change()?];
+                    let mut changes = vec![Change::Meta(meta), Change::Map(map), Change::Props(props), size];
                     changes.extend(watermarks);
                     self.db.change(changes)?;
                     cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();

@@ -1,6 +1,6 @@
 //! Properties: what a new pool or container gets, what may change, who owns it.
 
-use super::extras::TargetSize;
+use super::records::Change;
 use daos_common::acl::{Acl, Ownership, perm};
 use daos_common::data_format::DataFormat;
 use daos_common::pool_map::PoolMap;
@@ -13,8 +13,8 @@ pub(crate) const SCRUB_LAZY: u64 = 1;
 
 /// What a pool service is made with.
 pub struct Creation {
-    /// Of its targets.
-    pub(crate) size: TargetSize,
+    /// Stores the size of its targets.
+    pub(crate) size: Change,
     /// The pool.
     pub pool: Uuid,
     /// Its first map.
