@@ -4,7 +4,7 @@ import errno
 import re
 
 import procedures
-from cluster import Shape
+from cluster import HEALTH_LIMIT_S, Shape
 from launcher import ask, attempt, run, wait_for
 from manual import drill, runbooks
 
@@ -97,7 +97,7 @@ def leader_without_engine(site, row):
     row.repeat("ok-to-stop", host=address.replace("127.0.0.1", "localhost"))
     row.run("system stop", host=address)
     site.await_fault("rank_down")
-    assert attempt("dmg system health").stdout.count("Remedy") == 1
+    wait_for("all else is its effect", lambda: attempt("dmg system health").stdout.count("Remedy") == 1, HEALTH_LIMIT_S)
     run(f"dmg pool create later {SMALL}")
     run("dmg pool destroy elsewhere")
     run(f"dmg system start --rank-hosts {address}")

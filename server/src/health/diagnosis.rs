@@ -16,6 +16,8 @@ const CLOCK_OFFSET_MAX_MS: i64 = 1000;
 /// A device is slow from the first latency if that is so many times its peers' median, and from the second in any case.
 const SLOW_MS: [u32; 2] = [100, 1000];
 const SLOW_FACTOR: u32 = 10;
+/// An election of a pool service's leader that takes longer has failed.
+const ELECTION_MAX_MS: u64 = 15_000;
 const UPGRADE: &str =
     "install the same packages on all hosts, and `systemctl restart daos_server` on one after another";
 
@@ -240,6 +242,12 @@ impl Evidence<'_> {
                 format!("no leader of its service was found, and ranks {} could not be asked", ranks::format(unheard));
             return Some(Kind::Unknown.found(Warning, &subject, detail, format!("`dmg pool query {uuid}`")));
         }
+        if 2 * down.len() < replicas.len() {
+            let detail = format!("its service on ranks {all} has a majority, but has not elected a leader");
+            let remedy =
+                "if that lasts for more than some seconds, check the links between these ranks, and see their logs";
+            return Some(Kind::ServiceQuorum.found(Warning, &subject, detail, remedy).of_ranks(down));
+        }
         let remedy =
             format!("`dmg system start --ranks {all}`; if most replicas are lost for good, `dmg check` repairs it");
         Some(Kind::ServiceQuorum.found(
@@ -273,6 +281,9 @@ impl Evidence<'_> {
             }
         }
         let mut all: Vec<Condition> = merged.into_values().collect();
+        for election in all.iter_mut().filter(|it| it.is(Kind::ServiceQuorum) && it.age_ms > ELECTION_MAX_MS) {
+            election.set_severity(Severity::Error);
+        }
         all.sort_by_key(|it| Reverse(it.severity));
         all
     }

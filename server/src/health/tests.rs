@@ -50,6 +50,22 @@ fn silence_is_never_healthy() {
     assert_eq!(named(|all| host(all, 10).report.engines[0].leaders.clear()), ["service_quorum pool tank"]);
 }
 
+/// Aim: the election after a leader's stop is an effect of that, and an error only if it lasts or has no quorum.
+#[test]
+fn an_election_is_no_error_at_first() {
+    let election = |stopped: &[u32], age_ms| {
+        let found = conditions(|all| {
+            stopped.iter().for_each(|rank| host(all, *rank).report.engines.clear());
+            let known = Condition { age_ms, ..Kind::ServiceQuorum.found(Severity::Warning, "pool tank", "", "") };
+            host(all, 2).report.view.as_mut().unwrap().known = vec![known];
+        });
+        found.into_iter().find(|it| it.is(Kind::ServiceQuorum)).map(|it| (it.severity(), it.cause)).unwrap()
+    };
+    assert_eq!(election(&[10], 0), (Severity::Warning, "rank_down: rank 10".to_owned()));
+    assert_eq!(election(&[10], 20_000), (Severity::Error, String::new()));
+    assert_eq!(election(&[10, 11], 0), (Severity::Error, String::new()));
+}
+
 /// Aim: the odd clock or version is named, and a slow answer is no wrong clock.
 #[test]
 fn clocks_and_versions_are_compared() {
