@@ -22,8 +22,7 @@ fn messages_grow_logarithmically() {
         }
     }
     for created in measured.iter().map(|costs| cost(costs, "pool create")) {
-        // On racks it takes three broadcasts: for the versions of the ranks, their shards and the map.
-        assert!(created.messages <= 6.0, "{} engines: {}", created.engines, created.messages);
+        assert!(created.messages <= 5.0, "{} engines: {}", created.engines, created.messages);
     }
     assert_eq!(measure(8).unwrap(), measured[0]);
 }

@@ -96,7 +96,9 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
             Opcode::PoolFind => encode(service.node.pool_find(wire::decode(&body)?).await),
             Opcode::PoolList => encode(service.node.pool_list(wire::decode(&body)?).await),
             Opcode::TargetCreate => encode(service.target_create(wire::decode(&body)?).await),
-            Opcode::TargetCreateUpgraded => encode(service.target_create_upgraded(wire::decode(&body)?).await),
+            Opcode::TargetCreateUpgraded | Opcode::TargetCreateBalanced => {
+                encode(service.target_create_upgraded(wire::decode(&body)?).await)
+            }
             Opcode::TargetDestroy => encode(service.target_destroy(wire::decode(&body)?).await),
             Opcode::TargetUpgrade => encode(service.shards.upgrade_stores(wire::decode(&body)?).await),
             Opcode::TargetInspect => encode(service.shards.inspect_targets(wire::decode(&body)?).await),

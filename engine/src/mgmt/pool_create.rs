@@ -54,10 +54,9 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         service_ranks: service_ranks(&service, &map, &props),
     };
     let made = async {
-        let is_balanced = takes_balancing(&service, &map, asked).await?;
-        let mut version = create_shards(&service, &map, &shares, asked).await?;
-        if is_balanced {
-            (map.balancing, version) = (Balancing::On(map.version), props::BALANCED_POOL_VERSION);
+        let version = create_shards(&service, &map, &shares, asked).await?;
+        if version == props::BALANCED_POOL_VERSION {
+            map.balancing = Balancing::On(map.version);
         }
         let value = PropValue::Number(version);
         props::merge(&mut props, &[Prop { number: po::GLOBAL_VERSION, value }]);
@@ -74,18 +73,8 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
     Ok(answer(&service, &there, &request))
 }
 
-/// Whether a new pool gets balanced placement: on request, or where that is of use and all its ranks know it.
-async fn takes_balancing(service: &Rc<Service>, map: &PoolMap, asked: Option<u64>) -> Result<bool> {
-    if !asked.map_or_else(|| map.gains_by_balancing(), |version| version >= props::BALANCED_POOL_VERSION) {
-        return Ok(false);
-    }
-    match service.cluster.require_version(&map.ranks().collect::<Vec<_>>(), BALANCES_SINCE).await {
-        Err(older) if older.code() == Der::NOTSUPPORTED && asked.is_none() => Ok(false),
-        outcome => outcome.map(|()| true),
-    }
-}
-
-/// Creates the shards with the `global_version` that is asked for, or else the newest that all ranks know; which that is.
+/// Creates the shards with the `global_version` that is asked for, or else the newest that is of use and that all ranks know; which
+/// that is. Each version has an opcode that older ranks refuse, so they are asked for their releases only after a failure.
 async fn create_shards(
     service: &Rc<Service>,
     map: &PoolMap,
@@ -94,9 +83,15 @@ async fn create_shards(
 ) -> Result<u64> {
     let ranks = &map.ranks().collect::<Vec<_>>();
     let create = |opcode| create_on(service, map, ranks, opcode, shares);
-    if asked.is_none_or(|version| version >= props::POOL_VERSION) {
-        let Err(error) = create(Opcode::TargetCreateUpgraded).await else { return Ok(props::POOL_VERSION) };
-        let older = service.cluster.require_version(ranks, UPGRADES_SINCE).await.err();
+    let wanted =
+        asked.unwrap_or(if map.gains_by_balancing() { props::BALANCED_POOL_VERSION } else { props::POOL_VERSION });
+    let versions = [
+        (props::BALANCED_POOL_VERSION, Opcode::TargetCreateBalanced, BALANCES_SINCE),
+        (props::POOL_VERSION, Opcode::TargetCreateUpgraded, UPGRADES_SINCE),
+    ];
+    for (version, opcode, since) in versions.into_iter().filter(|(version, ..)| *version <= wanted) {
+        let Err(error) = create(opcode).await else { return Ok(version) };
+        let older = service.cluster.require_version(ranks, since).await.err();
         match older.filter(|older| older.code() == Der::NOTSUPPORTED) {
             Some(_) if asked.is_none() => destroy_everywhere(service, shares.pool, ranks.to_vec()).await?,
             older => return Err(older.unwrap_or(error)),
