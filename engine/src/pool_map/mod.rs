@@ -2,6 +2,7 @@
 
 pub(crate) mod admin;
 mod conditions;
+mod drains;
 pub mod failed_targets;
 mod full;
 mod future_times;

@@ -123,7 +123,7 @@ impl MapService {
         self.absent.borrow_mut().is_rebuild_off = !rebuilds;
         self.absent.borrow_mut().note_down(&map, now);
         if !map.leaving && !self.extends_first(&map) {
-            map.change(&to_drain(&map))?;
+            map.change(&self.drain_changes(&map, now))?;
         }
         if !map.leaving && !map.stopped {
             map.give_up(&self.to_rebuild(&map, now))?;
@@ -281,16 +281,6 @@ impl MapService {
         cluster.node.learn_self_heal(system);
         self.map_waits.take();
     }
-}
-
-/// Targets that begin, or cease, to give their shards away.
-fn to_drain(map: &PoolMap) -> Vec<(u32, ComponentState)> {
-    let next = |target: &Target| match (target.state, target.wanted) {
-        (ComponentState::UpIn, Wanted::Drained) => Some((target.id, ComponentState::Drain)),
-        (ComponentState::Drain, Wanted::In) => Some((target.id, ComponentState::UpIn)),
-        _ => None,
-    };
-    map.targets.iter().filter_map(next).collect()
 }
 
 /// The targets of a rank that were excluded, and go when it knows.

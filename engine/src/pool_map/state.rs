@@ -91,6 +91,8 @@ pub(crate) struct Absent {
     pub(super) is_rebuild_off: bool,
     /// The version of the map that has last postponed their rebuild, because targets were full.
     pub(super) postponed_at: u32,
+    /// Since when a drain and a rebuild together have made no progress.
+    pub(super) drain_stalled_since: Option<Instant>,
     /// The version of the map by which all targets that are read have last found no group too wide.
     pub(super) vacated_at: u32,
     /// Rounds in which they were asked since a failure, and didn't all know.

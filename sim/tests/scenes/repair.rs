@@ -371,30 +371,37 @@ fn overwrites_go_on_during_a_rebuild() {
     });
 }
 
+pub fn on_devices() -> World {
+    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
+    World::new(1, 4).unwrap().with_devices(2, &tiers, &mut StdRng::seed_from_u64(1)).unwrap()
+}
+
+impl Scene {
+    /// Makes the block of the first shard unreadable that the first two chunks of `data` share.
+    async fn break_block(&self, data: &Data) {
+        self.world.sleep(SECOND).await;
+        let place = self.place_of(0);
+        let device = self.world.enclosure(place.rank.0).unwrap().device(place.index as usize);
+        let (all, mut one) = (device.image(), device.image());
+        one.retain(|_, block| block[..] == data.bytes[CHUNK - 4096..CHUNK]);
+        assert_eq!(one.len(), 1);
+        device.restore(one);
+        device.break_sector();
+        device.restore(all);
+    }
+}
+
 /// Aim: an unreadable sector is read around and rewritten. One of the last copy delays a rebuild, and is an error afterwards.
 #[test]
 fn unreadable_sectors() {
-    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
-    let world = || World::new(1, 3).unwrap().with_devices(2, &tiers, &mut StdRng::seed_from_u64(1)).unwrap();
-    Scene::play_in(world, 1, "RP_2G1", async |scene| {
-        // Two chunks share the block that breaks.
-        let (data, place) = (scene.stored(1, Some(100), 4 * CHUNK).await, scene.place_of(0));
-        scene.world.sleep(SECOND).await;
-        let device = scene.world.enclosure(place.rank.0).unwrap().device(place.index as usize);
-        let break_block = || {
-            let (all, mut one) = (device.image(), device.image());
-            one.retain(|_, block| block[..] == data.bytes[CHUNK - 4096..CHUNK]);
-            assert_eq!(one.len(), 1);
-            device.restore(one);
-            device.break_sector();
-            device.restore(all);
-        };
-        break_block();
+    Scene::play_in(on_devices, 1, "RP_2G1", async |scene| {
+        let data = scene.stored(1, Some(100), 4 * CHUNK).await;
+        scene.break_block(&data).await;
         scene.compare(View::Newest, &data.part(0, 10)).await.unwrap();
         scene.world.sleep(10 * SECOND).await;
         scene.check_all_shards().await.unwrap();
 
-        break_block();
+        scene.break_block(&data).await;
         scene.rebuild_without(scene.place_of(1).rank.0).await;
         let code = scene.compare(View::Newest, &data).await.unwrap_err().code();
         assert!(matches!(code, Der::CSUM | Der::IO), "{code}");
@@ -402,24 +409,21 @@ fn unreadable_sectors() {
     });
 }
 
-/// Aim: a drain keeps the only copy of a sector that can't be read.
+/// Aim: a drain keeps the only copy of a sector that can't be read, and doesn't hold up the rebuild of another rank for that.
 #[test]
 fn a_drain_waits_for_an_unreadable_sector() {
-    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
-    let world = || World::new(1, 3).unwrap().with_devices(2, &tiers, &mut StdRng::seed_from_u64(1)).unwrap();
-    Scene::play_in(world, 0, "S1", async |scene| {
-        let (data, place) = (scene.stored(1, Some(100), 4 * CHUNK).await, scene.place_of(0));
-        scene.world.sleep(SECOND).await;
-        let device = scene.world.enclosure(place.rank.0).unwrap().device(place.index as usize);
-        let (all, mut one) = (device.image(), device.image());
-        one.retain(|_, block| block[..] == data.bytes[CHUNK - 4096..CHUNK]);
-        assert_eq!(one.len(), 1);
-        device.restore(one);
-        device.break_sector();
-        device.restore(all);
-        assert!(scene.world.want("tank", place.rank.0, Wanted::Drained).await);
-        scene.world.sleep(120 * SECOND).await;
-        let pool = scene.world.query_pool("tank").await.unwrap();
-        assert!(pool.disabled_targets == 0 && pool.problems.iter().any(|it| it.stalls_rebuild), "{pool:?}");
+    Scene::play_in(on_devices, 3, "S1", async |scene @ Scene { world, .. }| {
+        let still_waits = async |disabled_targets| {
+            world.sleep(120 * SECOND).await;
+            let pool = world.query_pool("tank").await.unwrap();
+            assert!(pool.disabled_targets == disabled_targets && !pool.rebuild.unwrap().degraded, "{pool:?}");
+            assert!(pool.problems.iter().any(|it| it.stalls_rebuild), "{pool:?}");
+        };
+        scene.break_block(&scene.stored(1, Some(100), 4 * CHUNK).await).await;
+        let rank = scene.place_of(0).rank.0;
+        assert!(world.want("tank", rank, Wanted::Drained).await);
+        still_waits(0).await;
+        assert!(world.want("tank", (rank + 1) % world.engines(), Wanted::Excluded).await);
+        still_waits(2).await;
     });
 }

@@ -12,7 +12,7 @@ use crate::shard::repairs::Verdict;
 use crate::xstream::state::Target;
 use daos_common::checksum::{Scheme, SumBytes, Sums};
 use daos_common::oclass::{ObjectClass, Redundancy};
-use daos_common::pool_map::{self, Spared};
+use daos_common::pool_map::{self, ComponentState, Spared};
 use daos_common::{Der, Epoch, Error, Iod, Result, UnitOid, flags};
 use daos_erasure::Ranges;
 use daos_fabric::Incoming;
@@ -322,9 +322,12 @@ fn is_lasting(source: &Source<'_>, error: &Error) -> bool {
 }
 
 /// Whether shards only move as planned, and no redundancy waits for them. The source is dropped afterwards, so such a move never gives
-/// up a sector that may be readable again.
+/// up a sector that may be readable again. Nor does a target that is being drained: the pool service lets a rebuild go first.
 fn can_wait(source: &Source<'_>) -> bool {
     let Some(map) = source.shard.map.get() else { return false };
+    if source.target.own_state(source.shard) == Some(ComponentState::Drain) {
+        return true;
+    }
     let is_alone =
         ObjectClass::from_id(source.oid.oid.class()).is_ok_and(|it| it.redundancy() == Redundancy::Replicas(1));
     let is_urgent = |it: &pool_map::Target| match is_alone {
