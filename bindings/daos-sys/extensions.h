@@ -285,6 +285,10 @@ daos_failure_set_reported(bool is_reported);
 int
 daos_pool_has_md_on_ssd(daos_handle_t poh, bool *has_md_on_ssd);
 
+/** Asks how many of a pool's disabled targets are on retired ranks. Servers up to release 0.3 know of none. */
+int
+daos_pool_retired_targets(daos_handle_t poh, uint32_t *count);
+
 /** Checks the values, redundancy and cipher of these properties as daos_cont_create() would, and creates nothing. */
 int
 daos_cont_check_props(daos_handle_t poh, daos_prop_t *cont_prop);

@@ -259,6 +259,17 @@ impl PoolRef {
         Ok(has)
     }
 
+    /// How many of its disabled targets are on retired ranks.
+    ///
+    /// # Errors
+    /// `NO_HDL`.
+    pub fn retired_targets(self) -> Result<u32> {
+        let mut count = 0;
+        // SAFETY: the place of the result lives through the call.
+        check(unsafe { sys::daos_pool_retired_targets(self.raw(), &mut count) }, "daos_pool_retired_targets")?;
+        Ok(count)
+    }
+
     /// Asks for the state of one target.
     ///
     /// # Errors

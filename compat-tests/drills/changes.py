@@ -113,6 +113,7 @@ def hosts_retire(site, row):
         procedures.retire_host(site, host)
     site.check_ready()
     wait_for("they have lost their votes", lambda: len(site.pool()["svc_reps"]) == 3)
+    assert "state=Ready" in run("daos pool query tank") and "TargetsExcluded" not in run("daos health check")
     assert site.files("check", container="scratch") == {}
     run("daos container destroy tank scratch")
     run("daos container create tank later --type POSIX")

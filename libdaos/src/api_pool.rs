@@ -205,6 +205,19 @@ daos_export::export! { Der;
         })
     }
 
+    fn daos_pool_retired_targets(poh: daos_handle_t, count: *mut u32) -> c_int {
+        // SAFETY: there is no event.
+        unsafe { Call::on(std::ptr::null_mut()) }.run_boxed(|| {
+            let pool = POOLS.get(poh.cookie)?;
+            // SAFETY: the contract of `c`.
+            let place = unsafe { Out::required(count, "count") }?;
+            Ok(move |context| async move {
+                place.set(pool.query(&context, false, Vec::new()).await?.retired_targets);
+                Ok(())
+            })
+        })
+    }
+
     fn daos_pool_query_target(
         poh: daos_handle_t,
         tgt: u32,

@@ -137,6 +137,8 @@ pub struct PoolQueryReply {
     pub rebuild: RebuildStatus,
     /// Whether its metadata is on SSD. Since version 26.
     pub md_on_ssd: bool,
+    /// Excluded targets whose ranks are retired. Since version 26.
+    pub retired_targets: u32,
 }
 
 /// The rebuild of a pool that is under way, or its last one. Reintegration, drain and extension count as rebuilds.

@@ -50,7 +50,6 @@ pub async fn query(
     let (mut rebuild, dead) =
         (rebuild_status(spaces.add_progress(pool.pool_map.rebuild_status(&service.cluster))), spaces.dead);
     let version = props::number(&list, po::GLOBAL_VERSION) as u32;
-    let retired = pool.db.retired();
     let failed = pool.db.failed_drains().0;
     let last_end = map.targets.iter().map(|it| it.in_version).fold(map.moved_in, u32::max);
     if matches!(rebuild.derived_state(), State::Idle | State::Done)
@@ -60,7 +59,7 @@ pub async fn query(
             (State::Failed as i32, State::Failed as i32, Der::RF.rc());
     }
     Ok(mgmt::PoolQueryResp {
-        retired_targets: map.targets.iter().filter(|target| retired.has(target)).count() as u32,
+        retired_targets: pool.db.retired_targets(),
         uuid: pool.db.pool().to_string(),
         label: pool.db.label(),
         total_targets: total,

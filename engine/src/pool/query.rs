@@ -44,6 +44,7 @@ impl PoolService {
             handles: state.handles.len() as u32,
             rebuild,
             md_on_ssd: cluster.node.has_md_on_ssd(),
+            retired_targets: self.db.retired_targets(),
             containers: (state.conts.len() - state.index.destroying.len()) as u32,
         })
     }

@@ -128,6 +128,12 @@ impl PoolDb {
         self.extra().ok().flatten().unwrap_or_default()
     }
 
+    /// How many targets those have.
+    pub(crate) fn retired_targets(&self) -> u32 {
+        let retired = self.retired();
+        self.map().targets.iter().filter(|target| retired.has(target)).count() as u32
+    }
+
     /// The drains that were taken back, or whose ranks have died; not those of retired ranks.
     pub(crate) fn failed_drains(&self) -> FailedDrains {
         let mut failed: FailedDrains = self.extra().ok().flatten().unwrap_or_default();

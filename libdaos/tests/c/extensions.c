@@ -97,6 +97,7 @@ refusals(daos_handle_t poh)
 	daos_prop_t  *prop = one_prop(DAOS_PROP_CO_REDUN_FAC, 0);
 	daos_handle_t coh;
 	bool          has_md_on_ssd;
+	uint32_t      retired = 1;
 
 	STEP("a missing container and a redundancy that can't be had have reasons");
 	daos_failure_set_reported(true);
@@ -107,6 +108,8 @@ refusals(daos_handle_t poh)
 	CHECK_RC(daos_cont_check_props(poh, prop), -DER_INVAL);
 	CHECK(strstr(daos_failure_reason(-DER_INVAL), "fault domains") != NULL);
 	CHECK_RC(daos_pool_has_md_on_ssd(DAOS_HDL_INVAL, &has_md_on_ssd), -DER_NO_HDL);
+	OK(daos_pool_retired_targets(poh, &retired));
+	CHECK(retired == 0);
 	daos_failure_set_reported(false);
 	daos_prop_free(prop);
 }

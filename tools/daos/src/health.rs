@@ -188,7 +188,7 @@ fn cont_status(pool: &daos_api::Pool, cont: &str) -> Result<u64, Error> {
 
 fn state(info: &PoolQueryResp, verbose: bool) -> String {
     let mut found = Vec::new();
-    if info.disabled_targets > 0 {
+    if info.disabled_targets > info.retired_targets {
         let count = format!(" ({}/{} targets disabled)", info.disabled_targets, info.total_targets);
         found.push(format!("TargetsExcluded{}", if verbose { &count } else { "" }));
     }

@@ -102,6 +102,7 @@ pub fn query(pool: &daos_api::Pool, mask: u64, service_ranks: &[u32]) -> Result<
         total_targets: info.targets,
         active_targets: info.targets.saturating_sub(info.disabled_targets),
         disabled_targets: info.disabled_targets,
+        retired_targets: if info.disabled_targets == 0 { 0 } else { pool.as_ref().retired_targets()? },
         total_engines: info.engines,
         version: info.map_version,
         svc_ldr: info.leader,
