@@ -24,6 +24,8 @@ def reboot(site, row):
     site.start()
     host = site.hosts[3]
     host.kill()
+    pool = wait_for("the pool answers", site.pool)
+    assert pool["unmeasured_targets"] + pool["disabled_targets"] == 2, pool
     site.await_fault("host_down", host.address)
     site.await_progress()
     first, second = host.disks[0], host.disks[1]

@@ -255,6 +255,12 @@ pub fn query_text(answer: &PoolQueryResp, health_only: bool) -> String {
         return text;
     }
     text.push_str(&format!("Pool space info:\n- Target count:{}\n", answer.active_targets));
+    if answer.unmeasured_targets > 0 {
+        text.push_str(&format!(
+            "- {} of them don't answer, and are missing in these sizes\n",
+            answer.unmeasured_targets
+        ));
+    }
     for (index, tier) in answer.tier_stats.iter().enumerate() {
         text.push_str(&format!("- Storage tier {index} ({}):\n", tier_name(index, answer.md_on_ssd_active)));
         text.push_str(&format!("  Total size: {}\n", size(tier.total)));
@@ -332,6 +338,7 @@ json!({"rank": problem.rank, "target": problem.target, "text": problem.text, "fa
         "active_targets": answer.active_targets,
         "total_engines": answer.total_engines,
         "disabled_targets": answer.disabled_targets,
+        "unmeasured_targets": answer.unmeasured_targets,
         "retired_targets": answer.retired_targets,
         "failed_drains": answer.failed_drains,
         "version": answer.version,

@@ -64,6 +64,7 @@ pub async fn query(
         label: pool.db.label(),
         total_targets: total,
         active_targets: in_service,
+        unmeasured_targets: space.as_ref().map_or(0, |space| in_service.saturating_sub(space.targets)),
         disabled_targets: total - in_service,
         rebuild: Some(rebuild).filter(|_| asks(ASK_REBUILD)),
         mem_file_bytes: in_memory(&pool, space.as_ref().map_or(0, |space| space.sum[0].total))?,

@@ -25,6 +25,7 @@ fn lose_one_of_three(class: &'static str, after_rebuild: &[&str]) {
         until_kinds(world, &[]).await;
         world.keep_down(2, true);
         world.kill(2);
+        assert_eq!(world.query_pool("tank").await.unwrap().unmeasured_targets, 2);
         until_kinds(world, &["degraded", "rebuild", "targets_out"]).await;
         until_kinds(world, after_rebuild).await;
         world.keep_down(2, false);

@@ -154,7 +154,8 @@ impl Tiers {
                 if found.is_new() { DeviceState::New } else { DeviceState::Unused(found.describe(&self.shared.owner)) };
             let kinds = candidate.listed.iter().flat_map(|listed| listed.roles.kinds()).collect();
             let uuid = found.uuid().unwrap_or_default();
-            devices.push(DeviceInfo { state, uuid, path, kinds, total_bytes, ..DeviceInfo::default() });
+            let free_bytes = if found.is_new() { total_bytes } else { 0 };
+            devices.push(DeviceInfo { state, uuid, path, kinds, total_bytes, free_bytes, ..DeviceInfo::default() });
         }
         drop(state);
         devices.into_iter().map(|device| self.with_disk(device)).collect()
