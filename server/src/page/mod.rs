@@ -58,7 +58,7 @@ async fn health(server: &Arc<Server>) -> Value {
     let row = |it: &Condition| {
         json!({
             "kind": it.kind, "severity": it.severity().name(), "subject": it.subject, "detail": it.detail, "remedy": it.remedy,
-            "age_s": it.age_ms / 1000,
+            "age_s": it.age_ms / 1000, "cause": it.cause,
         })
     };
     json!({ "status": Severity::worst(&conditions).status(), "conditions": conditions.iter().map(row).collect::<Vec<_>>() })
