@@ -141,6 +141,8 @@ class Site(launcher.Cluster):
         self.images, self.load = {}, None
         self.faults, self.interfaces, self.variables = [], {}, {}
         self.shapes, self.pools, self.bought = {}, ["tank"], 0
+        #: By host: more keys of its configuration.
+        self.settings = {}
 
     def __exit__(self, *details):
         (self.top / "transcript.out").write_text("".join(TRANSCRIPT))
@@ -149,7 +151,9 @@ class Site(launcher.Cluster):
     def new_host(self):
         number, self.bought = self.bought, self.bought + 1
         settings = self.interfaces.get(number, "lo"), self.variables.get(number, []), self.shapes.get(number, Shape())
-        return Host(self.top / f"host{number}", self.images.get(number, self.top), *settings)
+        host = Host(self.top / f"host{number}", self.images.get(number, self.top), *settings)
+        host.config.update(self.settings.get(number, {}))
+        return host
 
     def freezable_disks(self, number):
         """Puts a host's disks on a file system of their own; its directory."""

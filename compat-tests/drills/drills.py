@@ -21,7 +21,7 @@ def play(name, top):
     print(f"{name}: {len(site.history())} operations, the longest {pause:.1f} s; {time.monotonic() - began:.0f} s in all;", *site.faults)
 
 
-for module in ["failures", "gray_failures", "changes"]:
+for module in ["failures", "gray_failures", "changes", "accounting"]:
     importlib.import_module(module)
 if len(sys.argv) > 1:
     play(sys.argv[1], Path(sys.argv[2]))

@@ -2,10 +2,11 @@
 
 import os
 import resource
+import signal
 import subprocess
 import time
 
-from launcher import ask, run
+from launcher import ask, run, wait_for
 from manual import drill
 
 #: Each such part has to be named within that time.
@@ -76,3 +77,18 @@ def healing_off(site, row):
     assert "self_heal" in str(ask("system ok-to-stop --ranks 1")["obstacles"])
     for words in ["pool set-prop", "system set-prop", "self-heal eval"]:
         row.run(words)
+
+
+@drill("a crash or a reboot")
+def engine_crashes(site, row):
+    site.start()
+    host = site.hosts[3]
+    for _ in range(3):
+        (engine,) = host.engines()
+        os.kill(engine, signal.SIGKILL)
+        wait_for("it is started again", lambda old=engine: host.engines() not in [[], [old]])
+        host.await_join()
+    site.await_fault("crash", "3 time(s)")
+    # The count is its server's.
+    host.stop()
+    host.start()

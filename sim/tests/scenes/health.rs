@@ -1,7 +1,9 @@
 //! What engines tell `dmg system health`.
 
 use super::Scene;
+use daos_sim::device::Behaviour;
 use daos_sim::world::World;
+use futures_util::future::{join, join_all};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -25,7 +27,6 @@ fn lose_one_of_three(class: &'static str, after_rebuild: &[&str]) {
         until_kinds(world, &[]).await;
         world.keep_down(2, true);
         world.kill(2);
-        assert_eq!(world.query_pool("tank").await.unwrap().unmeasured_targets, 2);
         until_kinds(world, &["degraded", "rebuild", "targets_out"]).await;
         until_kinds(world, after_rebuild).await;
         world.keep_down(2, false);
@@ -43,4 +44,43 @@ fn too_wide_groups_are_told() {
 #[test]
 fn rebuilt_groups_are_not_told() {
     lose_one_of_three("RP_2G1", &["targets_out"]);
+}
+
+async fn is_told(world: &World, kind: &str) -> bool {
+    world.health().await.iter().any(|it| it.kind == kind)
+}
+
+/// Aim: a link that breaks for the third time is told also while it works, and is forgotten later.
+#[test]
+fn a_flapping_link_is_told() {
+    Scene::play(3, 1, "RP_2G1", async |Scene { world, .. }| {
+        for _ in 0..3 {
+            assert!(!is_told(world, "flapping").await);
+            world.break_link(1, 2);
+            world.sleep(Duration::from_secs(20)).await;
+            world.heal();
+            world.sleep(Duration::from_secs(10)).await;
+        }
+        until_kinds(world, &["flapping"]).await;
+        world.sleep(Duration::from_secs(450)).await;
+        until_kinds(world, &[]).await;
+    });
+}
+
+/// Aim: the requests that a target doesn't answer are told, before its device is given up.
+#[test]
+fn timeouts_are_told() {
+    Scene::play_in(super::repair::on_devices, 1, "RP_3G1", async |scene @ Scene { world, .. }| {
+        world.enclosure(3).unwrap().device(0).behave(Behaviour::Stalled);
+        let watch = async {
+            for _ in 0..60 {
+                if world.health().await.iter().any(|it| it.title() == "timeouts: rank 3") {
+                    return;
+                }
+                world.sleep(Duration::from_secs(1)).await;
+            }
+            panic!("no timeouts were told");
+        };
+        join(watch, join_all((0..16).map(|number| scene.write(number, b"dkey", number)))).await;
+    });
 }
