@@ -301,11 +301,20 @@ impl RebuildChange {
     }
 }
 
-/// Asks a rank whether it has shards of groups that are too wide to have been rebuilt.
+/// Asks a rank how wide the groups are that it has shards of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TooWideRequest {
+pub struct WidthsRequest {
     /// The pool.
     pub pool: Uuid,
     /// A target with an older map doesn't know.
     pub map_version: u32,
+}
+
+/// The number of shards of some groups, each of which needs a fault domain of its own.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Width {
+    /// The redundancy level of their containers.
+    pub level: daos_common::pool_map::DomainKind,
+    /// Shards in a group.
+    pub shards: u32,
 }

@@ -40,7 +40,7 @@ impl Opcode {
             PoolShardReport | TargetInspect | TargetRenew | TargetUpgrade | TargetCreateUpgraded => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolLost | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ClockRead | LinkProbe | ProbesFailed | Detour | PoolLease => Right::Engine,
-            PoolTargetFull | ObjRegister | TargetGrow | TargetTooWide | TargetCreateBalanced => Right::Engine,
+            PoolTargetFull | ObjRegister | TargetGrow | TargetWidths | TargetCreateBalanced => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage
             | ContClaimsQuery => Right::Engine,
             RebuildScan | RebuildPull | RebuildResends | RebuildCells | RebuildOffer | RebuildGather => Right::Engine,

@@ -106,7 +106,7 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
                 let _changing = service.changing.lock().await;
                 encode(service.shards.renew_targets(wire::decode(&body)?).await)
             }
-            Opcode::TargetTooWide => encode(Ok(service.shards.has_too_wide(wire::decode(&body)?).await)),
+            Opcode::TargetWidths => encode(Ok(service.shards.group_widths(wire::decode(&body)?).await)),
             Opcode::TargetGrow => {
                 let _changing = service.changing.lock().await;
                 encode(service.shards.grow_stores(wire::decode(&body)?).await)

@@ -75,9 +75,15 @@ impl Retired {
     }
 }
 
-/// The targets of retired ranks on which no redundant group has been left a shard, each with its `out_version`.
+/// The targets of retired ranks without which there are domains enough for every group, each with its `out_version`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Vacated(pub(crate) BTreeMap<u32, u32>);
+
+impl Vacated {
+    pub(crate) fn has(&self, target: &Target) -> bool {
+        target.state == ComponentState::DownOut && self.0.get(&target.id) == Some(&target.out_version)
+    }
+}
 
 impl Extra for Vacated {
     const NAME: &str = "vacated";

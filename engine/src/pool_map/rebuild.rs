@@ -159,6 +159,9 @@ impl MapService {
         let counted = self.without_vacated(&map);
         let (mut losses, scopes) =
             (self.losses(), self.scopes(|(level, _)| Scope::of_reintegration(&counted, own, level)));
+        if !scopes.is_empty() && self.awaits_vacated() {
+            return Err(Der::BUSY.err("it isn't known yet whether retired ranks are missed"));
+        }
         if map.leaving && !(scopes.is_empty() && skipped.is_empty()) {
             return Err(Der::BUSY.err("a rebuild is about to end"));
         }
@@ -217,7 +220,7 @@ impl MapService {
     fn may_end_move(&self, map: &PoolMap) -> bool {
         let absent = self.absent.borrow();
         let is_expected = map.targets.iter().any(|target| target.state.failed() && !absent.is_lasting(target));
-        let waits = is_expected || planted::is(Bug::OneFailureAtATime);
+        let waits = is_expected || self.awaits_vacated() || planted::is(Bug::OneFailureAtATime);
         (self.has_destinations(map) || self.extends_first(map)) && (!waits || self.scopes_of_move(map).is_empty())
     }
 
@@ -284,7 +287,10 @@ impl MapService {
         let last_in = map.targets.iter().map(|target| target.in_version).max().filter(|version| *version > 1);
         let (state, version) = match map.moved_in.max(last_in.unwrap_or(0)) {
             _ if map.stopped => (RebuildState::Stopped, map.version),
-            _ if is_rebuilding(&map, &self.db.state.borrow().losses) || map.targets.iter().any(is_pending) => {
+            _ if is_rebuilding(&map, &self.db.state.borrow().losses)
+                || map.targets.iter().any(is_pending)
+                || self.examines_retired() =>
+            {
                 (RebuildState::Busy, map.version)
             }
             0 => (RebuildState::Idle, 0),

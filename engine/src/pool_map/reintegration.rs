@@ -106,8 +106,14 @@ impl MapService {
         last_copy: LastCopy,
     ) -> Result<()> {
         let (runtime, began) = (&cluster.node.runtime, cluster.node.runtime.now());
-        while self.db.map().leaving && runtime.now().duration_since(began) < TIMEOUT {
+        while (self.db.map().leaving || self.awaits_vacated() || self.examines_retired())
+            && runtime.now().duration_since(began) < TIMEOUT
+        {
             runtime.sleep(PAUSE).await;
+        }
+        if self.awaits_vacated() || self.examines_retired() {
+            return Err(Der::BUSY
+                .err("the targets are still finding out whether retired ranks are missed; try again in a minute"));
         }
         let map = self.db.map();
         if last_copy == LastCopy::Keep && !self.can_spare(&map, ids)? {

@@ -2,6 +2,7 @@
 
 use super::leases::Leases;
 use crate::pool_db::db::PoolDb;
+use crate::pool_db::extras::Vacated;
 use daos_common::Rank;
 use daos_common::pool_map::{ComponentState, PoolMap, Target, Wanted};
 use daos_datapath::runtime::variables;
@@ -93,10 +94,13 @@ pub(crate) struct Absent {
     pub(super) postponed_at: u32,
     /// Since when a drain and a rebuild together have made no progress.
     pub(super) drain_stalled_since: Option<Instant>,
-    /// The version of the map by which all targets that are read have last found no group too wide.
+    /// The version of the map by which all targets that are read have last told the widths of their groups.
     pub(super) vacated_at: u32,
     /// Rounds in which they were asked since a failure, and didn't all know.
     pub(super) vacated_rounds: u32,
+    /// The retired targets at the last verdict on them, and the rounds without one on others.
+    pub(super) examined: Vacated,
+    pub(super) unexamined_rounds: u32,
     /// Leases of ranks that miss others.
     pub(super) leases: Leases,
 }

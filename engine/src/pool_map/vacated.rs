@@ -1,22 +1,23 @@
 //! Finds out whether retired ranks are vacated.
 //!
 //! The pool map doesn't know the classes in use. So in a small pool a rank that was given up counts as a failure for ever: some group
-//! may have been too wide to be rebuilt. The targets know, and are asked as long as ranks are retired.
+//! may have been too wide to be rebuilt. Retired ranks are *vacated* if every group fits into the other domains. The targets know
+//! the widths of their groups, and are asked as long as ranks are retired.
 
 use crate::membership::cluster::Cluster;
 use crate::pool_db::extras::{Extra, Vacated};
 use crate::pool_map::state::MapService;
 use daos_common::Result;
-use daos_common::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target};
+use daos_common::pool_map::{DomainKind, PoolMap, Spared, Target};
 use daos_wire::Opcode;
-use daos_wire::rebuild::TooWideRequest;
-use std::collections::BTreeMap;
+use daos_wire::rebuild::{Width, WidthsRequest};
+use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// The same after a failure, and the rounds for which its rebuild waits for the answers.
-const PERIOD_AFTER_FAILURE: Duration = Duration::from_millis(250);
+/// The same while something waits for the answers, and the rounds for which it does.
+const PERIOD_AWAITED: Duration = Duration::from_millis(250);
 const ROUNDS_MAX: u32 = 120;
 
 impl MapService {
@@ -31,8 +32,38 @@ impl MapService {
             }
             let rounds = if self.doubts_vacated() { self.absent.borrow().vacated_rounds.saturating_add(1) } else { 0 };
             self.absent.borrow_mut().vacated_rounds = rounds;
-            cluster.node.runtime.sleep(if self.awaits_vacated() { PERIOD_AFTER_FAILURE } else { PERIOD }).await;
+            let rounds =
+                if self.has_unexamined() { self.absent.borrow().unexamined_rounds.saturating_add(1) } else { 0 };
+            self.absent.borrow_mut().unexamined_rounds = rounds;
+            cluster
+                .node
+                .runtime
+                .sleep(if self.awaits_vacated() || self.examines_retired() { PERIOD_AWAITED } else { PERIOD })
+                .await;
         }
+    }
+
+    /// Whether there is no verdict yet on some retired target, though one can be had.
+    fn has_unexamined(&self) -> bool {
+        if !self.has_retired() {
+            return false;
+        }
+        let map = self.db.map();
+        let retired = self.retired_now(&map);
+        map.may_lack_spares(DomainKind::Node)
+            && is_at_rest(&map)
+            && retired != self.vacated()
+            && retired != self.absent.borrow().examined
+    }
+
+    /// Whether a retirement isn't done yet, since a further failure would still count as the second.
+    pub(super) fn examines_retired(&self) -> bool {
+        self.has_unexamined() && self.absent.borrow().unexamined_rounds < ROUNDS_MAX
+    }
+
+    fn retired_now(&self, map: &PoolMap) -> Vacated {
+        let retired = self.db.retired();
+        Vacated(map.targets.iter().filter(|it| retired.has(it)).map(|it| (it.id, it.out_version)).collect())
     }
 
     fn vacated(&self) -> Vacated {
@@ -56,43 +87,54 @@ impl MapService {
 
     /// A map as if its vacated targets had never been in the pool: to count the failures of redundant groups, never for placement.
     pub(super) fn without_vacated(&self, map: &PoolMap) -> PoolMap {
-        let (mut map, Vacated(vacated)) =
-            (map.clone(), if self.doubts_vacated() { Vacated::default() } else { self.vacated() });
-        for target in map
-            .targets
-            .iter_mut()
-            .filter(|it| it.state == ComponentState::DownOut && vacated.get(&it.id) == Some(&it.out_version))
-        {
+        let (mut map, vacated) = (map.clone(), if self.doubts_vacated() { Vacated::default() } else { self.vacated() });
+        for target in map.targets.iter_mut().filter(|it| vacated.has(it)) {
             (target.spared, target.spared_too) = (Spared::Absent, Spared::Absent);
         }
         map
     }
 
     async fn look_at_retired(&self, cluster: &Rc<Cluster>) -> Result<()> {
-        let (map, retired) = (self.db.map(), self.db.retired());
+        let map = self.db.map();
         if !map.may_lack_spares(DomainKind::Node) {
             self.absent.borrow_mut().vacated_at = map.version;
             return Ok(());
         }
-        let request = TooWideRequest { pool: self.db.pool, map_version: map.version };
+        let request = WidthsRequest { pool: self.db.pool, map_version: map.version };
         let by_rank =
-            cluster.broadcast::<_, Vec<Option<bool>>>(&self.db.ranks(), Opcode::TargetTooWide, &request).await;
+            cluster.broadcast::<_, Vec<Option<Vec<Width>>>>(&self.db.ranks(), Opcode::TargetWidths, &request).await;
         let by_rank = BTreeMap::from_iter(by_rank);
-        let answer = |it: &Target| *by_rank.get(&it.rank)?.as_ref().ok()?.get(it.index as usize)?;
+        let answer = |it: &Target| by_rank.get(&it.rank)?.as_ref().ok()?.get(it.index as usize)?.as_ref();
         let answers = Vec::from_iter(map.targets.iter().filter(|it| it.is_read()).map(answer));
-        if answers.iter().all(|answer| *answer == Some(false)) {
-            self.absent.borrow_mut().vacated_at = map.version;
-        }
-        // Nobody may have seen a group whose other shards are away too.
-        let is_seen = |it: &Target| it.is_read() || it.spared != Spared::None;
-        let is_complete = !answers.contains(&None) && !map.is_moving() && map.targets.iter().all(is_seen);
-        let vacated = match answers.contains(&Some(true)) {
-            true => Vacated::default(),
-            false if is_complete && self.db.map_version() == map.version => {
-                Vacated(map.targets.iter().filter(|it| retired.has(it)).map(|it| (it.id, it.out_version)).collect())
-            }
-            false => return Ok(()),
+        let have_all_answered = !answers.contains(&None);
+        let widths: HashSet<&Width> = answers.into_iter().flatten().flatten().collect();
+        let fits_without = |gone: &Vacated| {
+            let stays = |it: &Target| it.is_placed() && !gone.has(it);
+            widths.iter().all(|width| width.shards <= map.count_domains(width.level, stays))
         };
-        if vacated == self.vacated() { Ok(()) } else { self.db.change(vec![vacated.change()?]) }
+
+        let mut vacated = Some(self.vacated()).filter(fits_without).unwrap_or_default();
+        let retired = (have_all_answered && is_at_rest(&map) && self.db.map_version() == map.version)
+            .then(|| self.retired_now(&map));
+        if let Some(retired) = retired.clone().filter(fits_without) {
+            vacated = retired;
+        }
+        if vacated != self.vacated() {
+            self.db.change(vec![vacated.change()?])?;
+        }
+
+        let mut absent = self.absent.borrow_mut();
+        if have_all_answered {
+            absent.vacated_at = map.version;
+        }
+        if let Some(retired) = retired {
+            absent.examined = retired;
+        }
+        Ok(())
     }
+}
+
+/// Whether all shards are where they can be read. Nobody may have seen a group whose other shards are away too.
+fn is_at_rest(map: &PoolMap) -> bool {
+    !map.is_moving() && map.targets.iter().all(|it| it.is_read() || it.spared != Spared::None)
 }

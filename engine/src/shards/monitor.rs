@@ -10,7 +10,7 @@ use daos_datapath::rebuild::too_wide;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::xstream::state::Target;
 use daos_wire::Opcode;
-use daos_wire::rebuild::TooWideRequest;
+use daos_wire::rebuild::{Width, WidthsRequest};
 use daos_wire::shards::{Condition, ShardReport, ShardReportReply, ShardReportRequest, Verdict};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -119,14 +119,14 @@ impl RankPools {
         }
     }
 
-    /// By target: whether it has a group that is too wide to have been rebuilt; `None` while it doesn't know.
-    pub async fn has_too_wide(&self, TooWideRequest { pool, map_version }: TooWideRequest) -> Vec<Option<bool>> {
+    /// By target: the widths of its groups; `None` while it doesn't know.
+    pub async fn group_widths(&self, WidthsRequest { pool, map_version }: WidthsRequest) -> Vec<Option<Vec<Width>>> {
         let found = self.node.on_targets(move |target| async move {
             let shard = target.shards.get(pool)?;
             let is_current = shard.store().is_ok() && shard.map.get().is_some_and(|map| map.version >= map_version);
-            Ok(is_current.then(|| too_wide::containers(&target, &shard)).flatten())
+            Ok(is_current.then(|| too_wide::widths(&target, &shard)).flatten())
         });
-        found.await.into_iter().map(|found| Some(!found.ok()??.is_empty())).collect()
+        found.await.into_iter().map(|found| found.ok()?).collect()
     }
 
     /// Marks the devices faulty that have had too many errors, once no pool needs them.

@@ -107,7 +107,15 @@ pub struct PoolShard {
 pub(crate) struct TooWide {
     pub(crate) map_version: u32,
     pub(crate) expires: Instant,
-    pub(crate) containers: Vec<Uuid>,
+    pub(crate) groups: Groups,
+}
+
+/// The result of such a scan.
+#[derive(Clone, Default)]
+pub(crate) struct Groups {
+    /// Some containers with groups that lack shards.
+    pub(crate) degraded: Vec<Uuid>,
+    pub(crate) widths: Vec<daos_wire::rebuild::Width>,
 }
 
 impl PoolShard {
