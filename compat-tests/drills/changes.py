@@ -2,6 +2,7 @@
 
 import errno
 import re
+import signal
 
 import procedures
 from cluster import HEALTH_LIMIT_S, Shape
@@ -125,6 +126,26 @@ def hosts_retire(site, row):
     site.await_rebuild(5)
     procedures.replace_device(runbook, host, procedures.device(runbook, host, "EVICTED|UNPLUGGED"), 0)
     site.await_rebuild(4)
+
+
+@drill("a host needs maintenance")
+def first_host_leaves(site, row):
+    """The load knows it as the only rank of both services."""
+    site.start(hosts=1, properties="rd_fac:0")
+    host = site.hosts[0]
+    site.load.send_signal(signal.SIGSTOP)
+    for _ in range(3):
+        procedures.add_host(site)
+    row.run("drain", host=host.address)
+    wait_for("it has lost its vote", lambda: host.rank not in site.pool().get("svc_reps", [host.rank]))
+    assert "management service" in row.attempt("ok-to-stop", host=host.address).stdout
+    row.run("system stop", host=host.address)
+    site.load.send_signal(signal.SIGCONT)
+    site.await_progress()
+    assert "tank" in run("daos pool list") and site.files("check") == {}
+    run(f"dmg system start --ranks {host.rank}")
+    row.run("reintegrate", host=host.address)
+    site.check_ready()
 
 
 @drill("a host is retired")

@@ -4,6 +4,7 @@
 //! whole, so a reader keeps the version it took.
 
 use super::eviction::{Eviction, OpenRecord, call_recovering};
+use super::lookup;
 use crate::rpc::retry::TIMEOUT;
 use crate::rpc::send::{is_refusal, meanwhile};
 use crate::runtime::context::Context;
@@ -61,15 +62,15 @@ pub struct Pool {
 /// Finds a pool by label or UUID.
 ///
 /// # Errors
-/// `NONEXIST`: no such pool; `UNREACH`, `TIMEDOUT`: no management rank answers.
+/// `NONEXIST`: no such pool; `UNREACH`, `TIMEDOUT`: no rank answers.
 pub async fn find(context: &Rc<Context>, name: &str) -> Result<PoolFindReply> {
     let body = PoolFindRequest { pool: name.to_owned() };
-    let found = context.call_service(context.system().management_ranks(), Opcode::PoolFind, &body).await;
+    let found = lookup::ask_system(context, Opcode::PoolFind, &body).await;
     let found = found.map_err(|error| match error.code() {
         Der::NONEXIST => error.with_message("no such pool; `daos pool list` shows those that exist"),
         _ => error,
     });
-    found.map(|(found, _)| found).map_err(|error| error.at(format_args!("pool {}", name.escape_debug())))
+    found.map_err(|error| error.at(format_args!("pool {}", name.escape_debug())))
 }
 
 /// Sends a request to the service of a pool on `ranks`. If others have taken their places since, the system says which, and they are
@@ -77,11 +78,12 @@ pub async fn find(context: &Rc<Context>, name: &str) -> Result<PoolFindReply> {
 async fn ask_service<Q: Serialize, R: DeserializeOwned>(
     context: &Rc<Context>,
     pool: Uuid,
+    map: Option<&PoolMap>,
     ranks: &mut Vec<Rank>,
     opcode: Opcode,
     body: &Q,
 ) -> Result<(R, Rank)> {
-    let moved = async || find(context, &pool.to_string()).await.ok().map(|found| found.service_ranks);
+    let moved = async || Box::pin(lookup::service_ranks(context, pool, map)).await;
     context.call_moving_service(ranks, opcode, body, TIMEOUT, moved).await
 }
 
@@ -90,8 +92,7 @@ async fn ask_service<Q: Serialize, R: DeserializeOwned>(
 /// # Errors
 /// As [`find`].
 pub async fn list_pools(context: &Rc<Context>) -> Result<Vec<PoolListEntry>> {
-    let ranks = context.system().management_ranks();
-    let (reply, _): (PoolListReply, _) = context.call_service(ranks, Opcode::PoolList, &PoolListRequest {}).await?;
+    let reply: PoolListReply = lookup::ask_system(context, Opcode::PoolList, &PoolListRequest {}).await?;
     Ok(reply.pools)
 }
 
@@ -133,7 +134,7 @@ impl Pool {
         let handle = Uuid::new_v4();
         let body = PoolConnectRequest { pool: found.uuid, handle, flags, credential };
         let mut ranks = found.service_ranks;
-        let connecting = ask_service(context, found.uuid, &mut ranks, Opcode::PoolConnect, &body);
+        let connecting = ask_service(context, found.uuid, None, &mut ranks, Opcode::PoolConnect, &body);
         // The agent knows of the handle before it can exist: whenever this process dies, it is closed.
         let tell = || agent.notify_connect(context.system().name(), found.uuid, handle);
         let (reply, told) = meanwhile(connecting, tell).await;
@@ -242,13 +243,31 @@ impl Pool {
             return;
         }
         *self.looked_until.write() = Some(began + LOOK_TIMEOUT);
-        let (fetching, late) = (self.refresh_map(context, self.map_version()), context.runtime().sleep(LOOK_TIMEOUT));
+        let fetching = self.refresh_map(context, self.map_version());
+        // With several silent ranks of the service, no look would last until it has asked where that is now.
+        let relocate = async {
+            context.runtime().sleep(TIMEOUT).await;
+            if let Some(ranks) = Box::pin(lookup::service_ranks(context, self.uuid, Some(&self.map()))).await {
+                self.learn_service_ranks(ranks);
+            }
+            std::future::pending::<()>().await;
+        };
+        let late = async {
+            select(pin!(relocate), pin!(context.runtime().sleep(LOOK_TIMEOUT))).await;
+        };
         if let Either::Left((Err(error), _)) = select(pin!(fetching), pin!(late)).await {
             tracing::debug!("pool {}: looking for a newer map: {error}", self.uuid);
         }
         // A service that is silent itself is asked less often: the operation has better uses for its time.
         let now = context.runtime().now();
         *self.looked_until.write() = Some(now + LOOK_EVERY.max(2 * now.duration_since(began)));
+    }
+
+    /// Has those that are new asked first.
+    fn learn_service_ranks(&self, mut ranks: Vec<Rank>) {
+        let mut known = self.service_ranks.write();
+        ranks.sort_by_key(|rank| known.iter().position(|it| it == rank));
+        *known = ranks;
     }
 
     fn learn_map(&self, map: PoolMap) {
@@ -383,7 +402,7 @@ impl Pool {
     ) -> Result<R> {
         let known = self.service_ranks();
         let mut ranks = known.clone();
-        let reply = ask_service(context, self.uuid, &mut ranks, opcode, body).await;
+        let reply = ask_service(context, self.uuid, Some(&self.map()), &mut ranks, opcode, body).await;
         if ranks != known {
             *self.service_ranks.write() = ranks;
         }

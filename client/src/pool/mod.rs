@@ -2,4 +2,5 @@
 
 pub(crate) mod eviction;
 pub mod handle;
+mod lookup;
 pub mod targets;

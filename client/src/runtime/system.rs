@@ -142,6 +142,13 @@ impl System {
         &self.management_ranks
     }
 
+    /// The ranks that it has addresses of, in order.
+    pub(crate) fn known_ranks(&self) -> Vec<Rank> {
+        let mut ranks = Vec::from_iter(self.uris.read().keys().copied());
+        ranks.sort_unstable();
+        ranks
+    }
+
     /// Every known rank with the URI of its service context, by rank.
     pub fn rank_uris(&self) -> Vec<(Rank, String)> {
         let uris = self.uris.read();

@@ -65,7 +65,7 @@ macro_rules! opcodes {
 
 opcodes! {
     RankInfo = 1, "Context 0: [`mgmt::RankInfoRequest`] → [`mgmt::RankInfoReply`].";
-    PoolFind = 2, "Context 0 of a management rank: [`mgmt::PoolFindRequest`] → [`mgmt::PoolFindReply`].";
+    PoolFind = 2, "Context 0 of any rank: [`mgmt::PoolFindRequest`] → [`mgmt::PoolFindReply`].";
     PoolList = 3, "Context 0 of a management rank: [`mgmt::PoolListRequest`] → [`mgmt::PoolListReply`].";
     TargetCreate = 4, "Engine to engine, context 0: [`mgmt::TargetCreateRequest`] → ().";
     TargetDestroy = 5, "Engine to engine, context 0: [`mgmt::TargetDestroyRequest`] → ().";
@@ -136,6 +136,7 @@ opcodes! {
     ProbesFailed = 153, "Engine to engine, context 0: [`peers::FailedProbes`] → (). Since version 26.";
     TargetWidths = 154, "Pool service to engines, context 0: [`rebuild::WidthsRequest`] → for each target its [`rebuild::Width`]s, if it knows them yet. Since version 26.";
     TargetCreateBalanced = 155, "As `TargetCreateUpgraded`, for a pool with balanced placement. Since version 26.";
+    PoolServiceRanks = 156, "Context 0 of any rank of a pool: its UUID → the ranks of its service, as last heard of. Since version 26.";
     PoolLost = 120, "Engine to pool service: [`pool::TargetMapRequest`] → [`lost::PoolLostReply`]. Since version 22, as the next two.";
     ContLosses = 121, "[`pool::ContHandleRequest`] → [`lost::ContLossesReply`].";
     ContForgetLosses = 122, "[`pool::ContHandleRequest`] → ().";

@@ -20,7 +20,7 @@ impl Opcode {
     pub fn right(self) -> Right {
         use Opcode::*;
         match self {
-            RankInfo | Ping | PoolFind => Right::Anyone,
+            RankInfo | Ping | PoolFind | PoolServiceRanks => Right::Anyone,
             PoolConnect | PoolList | Debug => Right::Credential,
             PoolDisconnect | PoolQuery | PoolAttr | PoolListCont | PoolTargetQuery | PoolMapFetch | PoolFilterCont
             | PoolStopService => Right::Handle,

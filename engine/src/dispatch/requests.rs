@@ -94,6 +94,7 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
             Opcode::Swim => encode(service.cluster.hear_swim(&wire::decode(&body)?)),
             Opcode::Debug => encode(debug::debug(&service, wire::decode(&body)?).await),
             Opcode::PoolFind => encode(service.node.pool_find(wire::decode(&body)?).await),
+            Opcode::PoolServiceRanks => encode(service.shards.service_ranks(wire::decode(&body)?)),
             Opcode::PoolList => encode(service.node.pool_list(wire::decode(&body)?).await),
             Opcode::TargetCreate => encode(service.target_create(wire::decode(&body)?).await),
             Opcode::TargetCreateUpgraded | Opcode::TargetCreateBalanced => {

@@ -67,20 +67,18 @@ impl EngineCalls {
         }
     }
 
-    async fn list_pools(&self, request: &ListPoolsReq) -> ListPoolsResp {
-        let pools = match self.pools().await {
-            Ok(pools) => pools,
-            Err(error) => {
-                tracing::warn!("list of pools for an engine: {error}");
-                Vec::new()
-            }
-        };
+    async fn list_pools(&self, request: &ListPoolsReq) -> Reply {
+        // The answer has no status, and an empty list would be taken for the truth.
+        let pools = self.pools().await.map_err(|error| {
+            tracing::warn!("list of pools for an engine: {error}");
+            Status::Failure
+        })?;
         let pools = pools
             .into_iter()
             .filter(|pool| pool.ready || request.include_all)
             .map(|pool| list_pools_resp::Pool { uuid: pool.uuid, label: pool.label, svcreps: pool.replicas })
             .collect();
-        ListPoolsResp { pools }
+        Ok(ListPoolsResp { pools }.encode_to_vec())
     }
 
     async fn cluster_event(&self, request: ClusterEventReq) -> ClusterEventResp {
@@ -149,7 +147,7 @@ impl AsyncHandler for EngineCalls {
                 };
                 Ok(response.encode_to_vec())
             }
-            Method::ListPools => Ok(self.list_pools(&decode_body(&body)?).await.encode_to_vec()),
+            Method::ListPools => self.list_pools(&decode_body(&body)?).await,
             Method::ClusterEvent => Ok(self.cluster_event(decode_body(&body)?).await.encode_to_vec()),
             Method::GetSysProps => match self.system_properties(decode_body(&body)?).await {
                 Ok(response) => Ok(response.encode_to_vec()),
