@@ -55,6 +55,8 @@ def unequal_hosts_added(site, row):
 def one_host_becomes_three(site, row):
     site.start(hosts=1, properties="rd_fac:0,svc_rf:0")
     assert "needs 2 hosts" in row.attempt("set-prop", factor=1).stderr
+    refused = attempt("dmg system drain --ranks 0 --wait")
+    assert refused.returncode != 0 and "no target is left" in refused.stdout + refused.stderr, refused
     procedures.add_host(site)
     procedures.add_host(site)
     row.run("set-prop", factor=1)

@@ -52,6 +52,8 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("/mgmt.MgmtSvc/FaultInjectPoolFault", "DER_NOSYS", ""),
     ("/mgmt.MgmtSvc/FaultInjectReport", "DER_NOSYS", ""),
     ("/mgmt.MgmtSvc/Join", "DER_INVAL", "System::start"),
+    ("/mgmt.MgmtSvc/PoolDrain", "DER_RF", "def hosts_retire"),
+    ("MGMT_POOL_DRAIN", "DER_RF", "def hosts_retire"),
     ("/mgmt.MgmtSvc/PoolRebuildStop", "DER_NONEXIST", r#"rebuild("stop")"#),
     ("/mgmt.MgmtSvc/SystemCheckDisable", "DER_ALREADY", r#""check", "disable""#),
     ("/mgmt.MgmtSvc/SystemCheckEnable", "DER_BUSY", r#""check", "enable""#),

@@ -53,6 +53,11 @@ impl MapService {
         let ids = chosen(&map, rank, targets)?;
         let mut without = map.clone();
         without.lose(&ids, 0)?;
+        if wanted == Wanted::Drained
+            && !without.targets.iter().any(|it| it.state.takes_part() && it.wanted == Wanted::In)
+        {
+            return Err(Der::RF.err(format!("no target is left to take the shards of rank {rank}; add a host with `dmg pool extend`, or bring others back")));
+        }
         if wanted == Wanted::Drained && !self.can_read_files(&without)? {
             return Err(Der::RF.err(format!(
                 "without rank {rank} fewer fault domains are left than erasure-coded files are read from; bring others back first"

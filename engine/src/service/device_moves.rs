@@ -25,7 +25,7 @@ impl Service {
         let alarm = Alarm::new(&self.node, Kind::Operation, format!("added device of rank {}", self.node.rank()));
         while let Ok(filling) = self.node.tiers().map(|tiers| tiers.filling()) {
             let outcome = match filling.first() {
-                Some(device) => self.move_one(*device).await,
+                Some(device) => self.move_one(*device, &alarm).await,
                 None => Ok(()),
             };
             // Its stores are being opened, as after a restart.
@@ -43,11 +43,14 @@ impl Service {
         }
     }
 
-    async fn move_one(&self, device: Uuid) -> Result<()> {
+    async fn move_one(&self, device: Uuid, alarm: &Alarm) -> Result<()> {
         let Some((planned, mut copy)) = self.on_devices(move |tiers| tiers.begin_move(device)).await? else {
             return Ok(());
         };
         self.serving_pools(planned.target).await?;
+        // The copy may take hours.
+        alarm.clear();
+        self.node.move_failure.take();
         for _ in 0..ROUNDS_MAX {
             let bytes;
             (copy, bytes) = self.copy_round(copy).await?;
