@@ -4,6 +4,7 @@
 use daos_common::Result;
 use rand::{Rng, rngs::StdRng};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
 use std::fs::{File, OpenOptions, read_link};
 use std::os::fd::AsRawFd;
@@ -23,8 +24,9 @@ struct Store {
     inode: u64,
     /// Where it is mapped, while it is.
     base: Option<usize>,
-    /// What a loss of power leaves of it for sure.
-    safe: Vec<u8>,
+    len: usize,
+    /// What a loss of power leaves of it for sure, by the offsets of pages. The others have zeros.
+    safe: BTreeMap<usize, Box<[u8; PAGE]>>,
     /// On its way there: offsets and bytes.
     flushed: Vec<(usize, Vec<u8>)>,
 }
@@ -63,7 +65,9 @@ pub fn restore(path: &Path, content: &[u8]) -> Result<()> {
     let inode = path.metadata()?.ino();
     STORES.with_borrow_mut(|stores| {
         for store in stores.iter_mut().flatten().filter(|store| store.inode == inode) {
-            (store.safe, store.flushed) = (content.to_vec(), Vec::new());
+            store.safe.clear();
+            store.flushed.clear();
+            store.persist(0, content);
         }
     });
     Ok(())
@@ -74,14 +78,42 @@ impl Store {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let inode = file.metadata()?.ino();
         // The first time it is mapped it is new.
-        Ok(Store { file, inode, base: None, safe: vec![0; len], flushed: Vec::new() })
+        Ok(Store { file, inode, base: None, len, safe: BTreeMap::new(), flushed: Vec::new() })
+    }
+
+    fn safe_page(&mut self, offset: usize) -> &mut [u8; PAGE] {
+        self.safe.entry(offset).or_insert_with(|| Box::new([0; PAGE]))
+    }
+
+    fn persist(&mut self, offset: usize, lines: &[u8]) {
+        let (first, rest) = lines.split_at(lines.len().min(PAGE - offset % PAGE));
+        let page = offset / PAGE * PAGE;
+        self.safe_page(page)[offset - page..][..first.len()].copy_from_slice(first);
+        for (page, part) in (page + PAGE..).step_by(PAGE).zip(rest.chunks(PAGE)) {
+            self.safe_page(page)[..part.len()].copy_from_slice(part);
+        }
+    }
+
+    /// The offsets of the pages that aren't holes.
+    fn written_pages(&self) -> Vec<usize> {
+        let seek = |from: usize, what| {
+            // SAFETY: an open descriptor.
+            usize::try_from(unsafe { libc::lseek(self.file.as_raw_fd(), from as libc::off_t, what) }).ok()
+        };
+        let (mut pages, mut end) = (Vec::new(), 0);
+        while let Some(start) = seek(end, libc::SEEK_DATA) {
+            end = seek(start, libc::SEEK_HOLE).expect("a file ends with a hole");
+            pages.extend((start..end.min(self.len) / PAGE * PAGE).step_by(PAGE));
+        }
+        pages
     }
 
     fn lose_power(&mut self, random: &mut StdRng) -> Result<()> {
         self.flushed.clear();
         let mut page = [0; PAGE];
-        for (number, safe) in self.safe.chunks_exact_mut(PAGE).enumerate() {
-            self.file.read_exact_at(&mut page, (number * PAGE) as u64)?;
+        for offset in self.written_pages() {
+            self.file.read_exact_at(&mut page, offset as u64)?;
+            let safe = self.safe_page(offset);
             if page == *safe {
                 continue;
             }
@@ -90,8 +122,8 @@ impl Store {
                     line.copy_from_slice(safe);
                 }
             }
-            self.file.write_all_at(&page, (number * PAGE) as u64)?;
-            safe.copy_from_slice(&page);
+            *safe = page;
+            self.file.write_all_at(&page, offset as u64)?;
         }
         Ok(())
     }
@@ -100,7 +132,7 @@ impl Store {
 /// Does something with the simulated store that an address is in, and the address's offset; `None` if there is none.
 fn at<R>(address: *const c_void, does: impl FnOnce(&mut Store, usize) -> R) -> Option<R> {
     STORES.with_borrow_mut(|stores| {
-        let offset = |store: &Store| (address as usize).checked_sub(store.base?).filter(|at| *at < store.safe.len());
+        let offset = |store: &Store| (address as usize).checked_sub(store.base?).filter(|at| *at < store.len);
         let (store, offset) =
             stores.as_mut()?.iter_mut().find_map(|store| offset(store).map(|offset| (store, offset)))?;
         Some(does(store, offset))
@@ -142,12 +174,14 @@ pub unsafe extern "C" fn pmem_map_file(
         // SAFETY: by the caller's contract a NUL-terminated path, and room for the results.
         let (path, len) = unsafe { (Path::new(OsStr::from_bytes(CStr::from_ptr(path).to_bytes())), *mapped_len) };
         let Ok(new) = Store::new(path, len) else { return };
+        stores.retain(|store| store.base.is_some() || store.file.metadata().is_ok_and(|file| file.nlink() > 0));
         let known = stores.iter().position(|store| store.inode == new.inode);
         let place = known.unwrap_or_else(|| {
             stores.push(new);
             stores.len() - 1
         });
         stores[place].base = Some(base as usize);
+        stores[place].len = len;
         // SAFETY: as above.
         unsafe { *is_pmem = 1 };
     });
@@ -178,7 +212,7 @@ pub unsafe extern "C" fn pmem_flush(address: *const c_void, len: usize) {
     static REAL: OnceLock<usize> = OnceLock::new();
     let simulated = at(address, |store, offset| {
         let begin = offset / LINE * LINE;
-        let end = (offset + len).next_multiple_of(LINE).min(store.safe.len());
+        let end = (offset + len).next_multiple_of(LINE).min(store.len);
         // SAFETY: inside of the mapping, which nobody else changes: all that is simulated is in this thread.
         let lines =
             unsafe { std::slice::from_raw_parts(address.cast::<u8>().wrapping_sub(offset - begin), end - begin) };
@@ -199,8 +233,8 @@ pub extern "C" fn pmem_drain() {
     static REAL: OnceLock<usize> = OnceLock::new();
     let simulated = STORES.with_borrow_mut(|stores| {
         for store in stores.as_mut()? {
-            for (offset, lines) in store.flushed.drain(..) {
-                store.safe[offset..offset + lines.len()].copy_from_slice(&lines);
+            for (offset, lines) in std::mem::take(&mut store.flushed) {
+                store.persist(offset, &lines);
             }
         }
         Some(())
