@@ -23,7 +23,7 @@ use futures_util::future::join_all;
 pub enum History {
     /// Nothing: the system may be new.
     None,
-    /// It has been a member, so replicas that don't answer may have a database.
+    /// It has been a member, so a database exists, perhaps on hosts that are no longer configured.
     Member,
     /// The replica has run, and failed.
     Failed,
@@ -71,16 +71,17 @@ impl Startup<'_> {
         }
     }
 
-    /// Without files: the first of the replicas founds the database, unless another one has it, or may.
+    /// Without files: the first of the replicas founds the database, unless another one has it, or this host was in a system.
     async fn begin(&self, history: History) -> Result<Content> {
         let is_first = self.place.replicas.first() == Some(&self.place.address);
         let present = if is_first { self.others().await } else { Vec::new() };
         if !is_first || present.iter().any(|other| other.database.is_some()) {
             return self.with_files(|files, _| files.clear(None)).await;
         }
-        if history == History::Failed || (history == History::Member && present.len() < self.place.others().count()) {
+        if history != History::None {
             return Err(Der::NONEXIST.err(format!(
-                "the system database in {} is missing: start the other replicas, or see `daos_server ms restore`",
+                "the system database in {} is missing: start the other replicas; keep most of the former ones in mgmt_svc_replicas; \
+                 or see `daos_server ms restore`",
                 self.place.dir.display()
             )));
         }

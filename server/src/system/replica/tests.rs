@@ -337,14 +337,16 @@ fn messages_wait_for_their_entries() {
     assert!(!passes(&[]));
 }
 
-/// Aim: a member that has lost the database founds no second one while the other replicas are away.
+/// Aim: a member that has lost the database founds no second one while the other replicas are away, or not configured.
 #[tokio::test]
 async fn a_member_founds_no_second_database() {
-    let dir = tempfile::tempdir().unwrap();
-    let hosts = hosts(dir.path(), 3).await;
-    let system = System::open(hosts[0].place.clone(), History::Member).unwrap();
-    system.led().await;
-    assert!(system.standing().failure.unwrap().message().contains("is missing"));
+    for count in [3, 1] {
+        let dir = tempfile::tempdir().unwrap();
+        let hosts = hosts(dir.path(), count).await;
+        let system = System::open(hosts[0].place.clone(), History::Member).unwrap();
+        system.led().await;
+        assert!(system.standing().failure.unwrap().message().contains("is missing"));
+    }
 }
 
 /// Aim: the only replica leads as soon as it starts, but refuses nothing by a state that lacks entries of its log.
