@@ -104,6 +104,11 @@ impl Context {
         }
         let error = match answer {
             Some(Err(error)) if error.code() == Der::TIMEDOUT => error,
+            Some(Err(error)) if error.code() == Der::UNREACH => {
+                // Here, since a reader that finds other shards never backs off.
+                self.look_for_moves();
+                return Err(error);
+            }
             Some(answer) => return answer,
             None => {
                 self.note_silence(to.rank);
