@@ -130,7 +130,8 @@ impl MapService {
         map.want(&drained, Wanted::In)?;
         map.change(&drained.iter().map(|id| (*id, ComponentState::UpIn)).collect::<Vec<_>>())?;
         let why = format!(
-            "rank {rank} isn't drained: {stranded} shards have no other fault domain to go to, or are frozen; add a host with `dmg pool extend`, and drain again"
+            "rank {rank} isn't drained: {stranded} shards have no other fault domain to go to, or are frozen; bring hosts back or \
+             add one with `dmg pool extend`, and drain again"
         );
         let mut failed: FailedDrains = self.db.extra()?.unwrap_or_default();
         failed.0.insert(rank, FailedDrain { map_version: map.version, reason: why.clone() });

@@ -256,3 +256,20 @@ fn an_emptied_object_keeps_its_times_in_the_older_format() {
         }
     });
 }
+
+/// Aim: a drain whose shards are to go to a rank that is away waits for that, and doesn't fail.
+#[test]
+fn a_drain_outlasts_a_crash() {
+    Scene::play(4, 1, "RP_3G1", async |scene @ Scene { world, .. }| {
+        for number in 0..16 {
+            scene.write(number, b"dkey", number).await;
+        }
+        world.keep_down(3, true);
+        world.kill(3);
+        scene.until(2, ComponentState::Down).await;
+        assert!(world.want("tank", 2, Wanted::Drained).await);
+        world.sleep(Duration::from_secs(5)).await;
+        world.keep_down(3, false);
+        scene.until(2, ComponentState::DownOut).await;
+    });
+}

@@ -137,6 +137,8 @@ type Since = (u32, u32);
 /// What was rebuilt since this began.
 #[derive(Default)]
 struct Rebuilt {
+    /// A version of the map, and the shards here that have nowhere to go by it.
+    stranded: Option<(u32, u64)>,
     /// Since when the target gets all writes, and when the first map was made by which it was rebuilt then.
     since: Option<(Since, Epoch)>,
     /// All that there is to have.
@@ -193,7 +195,16 @@ impl Rebuilding<'_> {
         let mut stranded = 0;
         if !is_whole && done.all != Some((moving_since, lost_in)) {
             if self.own.state == ComponentState::Drain {
-                stranded = self.stranded().await?;
+                let known = done.stranded.filter(|(version, _)| *version == self.map.version);
+                stranded = match known {
+                    Some((_, count)) => count,
+                    None => self.stranded().await?,
+                };
+                done.stranded = (stranded > 0).then_some((self.map.version, stranded));
+            }
+            // A layout doesn't name the destinations that are away.
+            if let Some(away) = self.map.targets.iter().find(|it| stranded > 0 && it.awaits_rebuild()) {
+                return Err(Der::BUSY.err(format!("the drain needs rank {}", away.rank.0)));
             }
             if stranded == 0 {
                 done.began = self.target.clock.now();
