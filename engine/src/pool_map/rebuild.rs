@@ -297,7 +297,8 @@ impl MapService {
             0 => (RebuildState::Idle, 0),
             version => (RebuildState::Done, version),
         };
-        let degraded = map.targets.iter().any(|it| (!it.is_read() || is_broken(it)) && it.spared == Spared::None);
+        let degraded = map.targets.iter().any(|it| (!it.is_read() || is_broken(it)) && it.spared == Spared::None)
+            || self.lacks_spares(&map);
         RebuildStatus { state, version, degraded, ..RebuildStatus::default() }
     }
 }

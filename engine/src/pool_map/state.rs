@@ -6,7 +6,7 @@ use crate::pool_db::extras::Vacated;
 use daos_common::Rank;
 use daos_common::pool_map::{ComponentState, PoolMap, Target, Wanted};
 use daos_datapath::runtime::variables;
-use daos_wire::rebuild::TargetRebuild;
+use daos_wire::rebuild::{TargetRebuild, Width};
 use daos_wire::shards::{Condition, Watermark};
 use futures_channel::oneshot;
 use std::cell::RefCell;
@@ -96,6 +96,7 @@ pub(crate) struct Absent {
     pub(super) drain_stalled_since: Option<Instant>,
     /// The version of the map by which all targets that are read have last told the widths of their groups.
     pub(super) vacated_at: u32,
+    pub(super) widths: Vec<Width>,
     /// Rounds in which they were asked since a failure, and didn't all know.
     pub(super) vacated_rounds: u32,
     /// The retired targets at the last verdict on them, and the rounds without one on others.

@@ -2,7 +2,7 @@
 //!
 //! The pool map doesn't know the classes in use. So in a small pool a rank that was given up counts as a failure for ever: some group
 //! may have been too wide to be rebuilt. Retired ranks are *vacated* if every group fits into the other domains. The targets know
-//! the widths of their groups, and are asked as long as ranks are retired.
+//! the widths of their groups, and are asked as long as ranks are retired or groups may be frozen.
 
 use crate::membership::cluster::Cluster;
 use crate::pool_db::extras::{Extra, Vacated};
@@ -25,7 +25,7 @@ impl MapService {
     pub(super) async fn watch_retired(self: Rc<Self>, cluster: Rc<Cluster>) {
         let tenure = self.db.replica.tenure();
         while self.db.leads() && self.db.replica.tenure() == tenure {
-            if self.has_retired()
+            if (self.has_retired() || self.has_frozen())
                 && let Err(error) = self.look_at_retired(&cluster).await
             {
                 tracing::debug!("pool {}: {error}", self.db.pool);
@@ -70,6 +70,16 @@ impl MapService {
         self.db.extra().ok().flatten().unwrap_or_default()
     }
 
+    fn has_frozen(&self) -> bool {
+        !self.db.state.borrow().losses.is_empty()
+    }
+
+    /// Whether several shards of some group have found no spare.
+    pub(super) fn lacks_spares(&self, map: &PoolMap) -> bool {
+        let lacks = |width: &Width| width.shards > 1 + map.count_domains(width.level, |it| it.spared == Spared::None);
+        self.has_frozen() && self.absent.borrow().widths.iter().any(lacks)
+    }
+
     fn has_retired(&self) -> bool {
         !self.db.retired().0.is_empty() || !self.vacated().0.is_empty()
     }
@@ -111,6 +121,12 @@ impl MapService {
         let fits_without = |gone: &Vacated| {
             let stays = |it: &Target| it.is_placed() && !gone.has(it);
             widths.iter().all(|width| width.shards <= map.count_domains(width.level, stays))
+                && self
+                    .db
+                    .state
+                    .borrow()
+                    .cont_kinds()
+                    .all(|(_, it)| it.factor() < map.count_domains(it.spread().level, stays))
         };
 
         let mut vacated = Some(self.vacated()).filter(fits_without).unwrap_or_default();
@@ -126,6 +142,7 @@ impl MapService {
         let mut absent = self.absent.borrow_mut();
         if have_all_answered {
             absent.vacated_at = map.version;
+            absent.widths = widths.into_iter().copied().collect();
         }
         if let Some(retired) = retired {
             absent.examined = retired;

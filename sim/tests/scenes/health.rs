@@ -46,6 +46,25 @@ fn rebuilt_groups_are_not_told() {
     lose_one_of_three("RP_2G1", &["targets_out"]);
 }
 
+/// Aim: groups that lose another shard while they are too wide are an error, until that rank is back.
+#[test]
+fn unreadable_groups_are_told() {
+    Scene::play(5, 3, "EC_4P1G1", async |scene @ Scene { world, .. }| {
+        for number in 0..8 {
+            scene.write(number, b"dkey", number).await;
+        }
+        for rank in [4, 3] {
+            world.keep_down(rank, true);
+            world.kill(rank);
+            world.sleep(Duration::from_secs(60)).await;
+        }
+        until_kinds(world, &["frozen", "targets_out"]).await;
+        assert!(world.query_pool("tank").await.unwrap().rebuild.unwrap().degraded);
+        world.keep_down(3, false);
+        until_kinds(world, &["targets_out", "too_wide"]).await;
+    });
+}
+
 async fn is_told(world: &World, kind: &str) -> bool {
     world.health().await.iter().any(|it| it.kind == kind)
 }

@@ -3,6 +3,7 @@
 //! Only the objects' classes tell, so a target scans its object IDs: on request, in a pool that has given up targets, and for at most
 //! a hundredth of its time while the map stays the same.
 
+pub use crate::shard::pool_shard::Shortage;
 use crate::shard::pool_shard::{Groups, PoolShard, TooWide};
 use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
@@ -23,7 +24,7 @@ const CONTAINERS_MAX: usize = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 
 /// Some of those containers, if there are any. `None` until a scan, which this starts, has found out.
-pub fn containers(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Option<Vec<Uuid>> {
+pub fn containers(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Option<Vec<(Uuid, Shortage)>> {
     groups(target, shard).map(|groups| groups.degraded)
 }
 
@@ -63,27 +64,28 @@ async fn scan(target: &Rc<Target>, shard: &Rc<PoolShard>, map: &PoolMap) -> Resu
     for cont in target.service.get()?.rebuild_plan(shard.pool, None).await?.containers {
         target.yield_turn().await;
         if map.may_lack_spares(cont.spread.level)
-            && scan_container(target, shard, map, &cont, &mut found.widths).await?
+            && let Some(shortage) = scan_container(target, shard, map, &cont, &mut found.widths).await?
         {
-            found.degraded.push(cont.cont);
+            found.degraded.push((cont.cont, shortage));
         }
     }
+    found.degraded.sort_by_key(|(_, shortage)| std::cmp::Reverse(*shortage));
     found.degraded.truncate(CONTAINERS_MAX);
     Ok(found)
 }
 
-/// Adds the widths of its groups; whether one of them lacks a shard.
+/// Adds the widths of its groups; the worst that one of them lacks.
 async fn scan_container(
     target: &Target,
     shard: &Rc<PoolShard>,
     map: &PoolMap,
     cont: &RebuildCont,
     widths: &mut Vec<Width>,
-) -> Result<bool> {
-    let Some(opened) = shard.existing(cont.cont)? else { return Ok(false) };
+) -> Result<Option<Shortage>> {
+    let Some(opened) = shard.existing(cont.cont)? else { return Ok(None) };
     let domains = map.count_domains(cont.spread.level, |it| it.spared == Spared::None);
     let (locator, mut settled_classes, mut after) = (shard.map.locator(cont.cont, cont.spread)?, HashSet::new(), None);
-    let mut is_degraded = false;
+    let mut worst = None;
     loop {
         let objects = opened.vos.objects(after, STEP)?;
         after = objects.last().map(|(oid, _)| *oid);
@@ -99,14 +101,15 @@ async fn scan_container(
             {
                 widths.push(width);
             }
-            if is_degraded || layout.group_size <= domains.max(1) {
+            let group = oid.place() / layout.group_size;
+            if worst == Some(Shortage::Unreadable) || layout.group_size <= domains.max(1) {
                 settled_classes.insert(oid.oid.class());
-            } else {
-                is_degraded = layout.places(oid.place() / layout.group_size).any(|place| place.failed);
+            } else if layout.places(group).any(|place| place.failed) {
+                worst = Some(if layout.can_read(group) { Shortage::Degraded } else { Shortage::Unreadable });
             }
         }
         if objects.len() < STEP {
-            return Ok(is_degraded);
+            return Ok(worst);
         }
         target.runtime.sleep(Duration::ZERO).await;
     }

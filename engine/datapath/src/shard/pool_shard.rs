@@ -110,11 +110,20 @@ pub(crate) struct TooWide {
     pub(crate) groups: Groups,
 }
 
+/// How many shards a group lacks.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shortage {
+    /// No more than its class tolerates.
+    Degraded,
+    /// More.
+    Unreadable,
+}
+
 /// The result of such a scan.
 #[derive(Clone, Default)]
 pub(crate) struct Groups {
     /// Some containers with groups that lack shards.
-    pub(crate) degraded: Vec<Uuid>,
+    pub(crate) degraded: Vec<(Uuid, Shortage)>,
     pub(crate) widths: Vec<daos_wire::rebuild::Width>,
 }
 

@@ -1,7 +1,7 @@
 //! Health conditions of a target's pool shards, found on its own thread. Their subjects name no target, so that the server merges them.
 
 use daos_common::{Rank, Result};
-use daos_datapath::rebuild::too_wide;
+use daos_datapath::rebuild::too_wide::{self, Shortage};
 use daos_datapath::xstream::state::Target;
 use daos_proto::health::Severity::{Error, Warning};
 use daos_proto::health::{Condition, Kind};
@@ -54,19 +54,33 @@ pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Con
             ));
             continue;
         };
-        for cont in containers {
+        found.extend(
+            containers.into_iter().map(|(cont, shortage)| of_shortage(pool, cont, shortage).of_ranks(out.clone())),
+        );
+    }
+    Ok(found)
+}
+
+fn of_shortage(pool: Uuid, cont: Uuid, shortage: Shortage) -> Condition {
+    let subject = format!("pool {pool} container {cont}");
+    match shortage {
+        Shortage::Degraded => {
             let detail =
                 "groups lack shards that can't be rebuilt: they are wider than the fault domains that are left";
             let remedy =
                 format!("`dmg pool reintegrate {pool} --ranks RANKS`, or `dmg pool extend {pool} --ranks RANKS`");
-            found.push(
-                Kind::TooWide
-                    .found(Warning, &format!("pool {pool} container {cont}"), detail, remedy)
-                    .of_ranks(out.clone()),
+            Kind::TooWide.found(Warning, &subject, detail, remedy)
+        }
+        Shortage::Unreadable => {
+            let detail =
+                "groups that were too wide to be rebuilt have lost more shards than they tolerate, and their I/O waits";
+            let remedy = format!(
+                "bring back the rank that has failed last; if it is gone for good, add hosts (`dmg pool extend`) and accept the loss: \
+                 `daos container set-prop {pool} {cont} status:healthy`"
             );
+            Kind::Frozen.found(Error, &subject, detail, remedy)
         }
     }
-    Ok(found)
 }
 
 /// Requests that keep timing out, and writes that were just refused.
