@@ -207,6 +207,7 @@ sim-leases: setup
 	$(call SIM_SEEDS,--leases)
 
 sim-lives: export DAOS_MD_CAP = 16
+sim-lives: export DAOS_REBUILD_DELAY = 5
 sim-lives: export DAOS_THIN_MEMORY = 1
 sim-lives: SEEDS ?= 500
 sim-lives: setup

@@ -25,7 +25,7 @@ pub const STEPS: u32 = 30;
 /// Hosts that a site buys at most.
 const HOSTS_MAX: u32 = 14;
 /// By then the engines know of a failure.
-const DETECTION: Duration = Duration::from_secs(25);
+const DETECTION: Duration = Duration::from_secs(12);
 
 /// Runs a life of so many steps in a thread of its own.
 ///
@@ -69,12 +69,12 @@ fn tell(seed: u64, steps: u32) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Takes the power from a host or a rack, for a moment or until it has been rebuilt.
+/// Takes the power from a host or a rack, for a moment or, with a short `DAOS_REBUILD_DELAY`, until it has been rebuilt.
 async fn fail_domain(site: &mut Site<'_>, load: &Load<'_>) -> Result<()> {
     let host = site.any_host();
     let is_rack = site.random.random() && site.pools.iter().all(|pool| pool.is_balanced);
     let ranks = if is_rack { site.rack(site.hosts[&host]) } else { vec![host] };
-    let outage = Duration::from_secs([1, 1, 8, 8, 25, 45][site.random.random_range(0..6)]);
+    let outage = Duration::from_secs([1, 1, 6, 8, 12, 16][site.random.random_range(0..6)]);
     tracing::warn!("ranks {ranks:?} fail for {outage:?}");
     ranks.iter().try_for_each(|rank| site.switch_off(*rank))?;
     site.world.sleep(outage).await;
