@@ -143,7 +143,7 @@ impl Stranger {
                 sums: None,
                 regions: Vec::new(),
             }),
-            TxCommitDelta => encode(&pool),
+            TxCommitDelta | PoolServiceRanks => encode(&pool),
             TxCommit | TxCommitColumn | FileLocks => {
                 let header = TxHeader {
                     pool,
@@ -243,7 +243,7 @@ fn json(system: &Engines, tool: &str, arguments: &[&str]) -> Value {
 }
 
 /// Aim: every request that only engines send is refused, also with a proof of another secret; all others need a credential or a
-/// handle, except three that tell addresses; nothing changes. Engines work together all the same, also after restarts.
+/// handle, except four that tell addresses; nothing changes. Engines work together all the same, also after restarts.
 #[test]
 fn every_opcode_needs_its_right() {
     let system = Engines::start_secured(2);

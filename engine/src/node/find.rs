@@ -45,7 +45,9 @@ impl Node {
     /// What reaching daos_server says.
     pub async fn pool_list(&self, _request: PoolListRequest) -> Result<PoolListReply> {
         let query = srv::ListPoolsReq { include_all: false };
-        let found: srv::ListPoolsResp = self.server.call(&self.home, Method::ListPools, &query).await?;
+        let unanswered = |error| Der::UNREACH.err(format!("the management service doesn't list the pools: {error}"));
+        let found: srv::ListPoolsResp =
+            self.server.call(&self.home, Method::ListPools, &query).await.map_err(unanswered)?;
         let entry = |pool: srv::list_pools_resp::Pool| {
             let service_ranks = pool.svcreps.into_iter().map(Rank).collect();
             Ok(PoolListEntry { uuid: parse(&pool.uuid)?, label: pool.label, service_ranks })

@@ -17,20 +17,37 @@ use daos_proto::srv::{
     PoolFindByLabelResp, list_pools_resp,
 };
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// Answers the engines.
 pub struct EngineCalls {
+    /// When the management service has last failed to list the pools in time.
+    timed_out_at: tokio::sync::Mutex<Option<Instant>>,
     server: Arc<Server>,
 }
 
 impl EngineCalls {
     /// For the engines of `server`.
     pub fn new(server: Arc<Server>) -> EngineCalls {
-        EngineCalls { server }
+        EngineCalls { server, timed_out_at: Default::default() }
+    }
+
+    /// As [`EngineCalls::ask_for_pools`]. Without a quorum, the lookups of many clients must not hold up the engine's other calls, so
+    /// those that have queued up behind a timeout fail at once.
+    async fn pools(&self) -> Result<Vec<Found>> {
+        const TIMEOUT: Duration = Duration::from_secs(5);
+        const BACKOFF: Duration = Duration::from_secs(1);
+        if self.timed_out_at.lock().await.is_none_or(|at| at.elapsed() >= BACKOFF) {
+            if let Ok(pools) = tokio::time::timeout(TIMEOUT, self.ask_for_pools()).await {
+                return pools;
+            }
+            *self.timed_out_at.lock().await = Some(Instant::now());
+        }
+        Err(Der::NOTLEADER.err("no leader of the management service answers"))
     }
 
     /// The pools of the system: from the database here, or from the host that leads.
-    async fn pools(&self) -> Result<Vec<Found>> {
+    async fn ask_for_pools(&self) -> Result<Vec<Found>> {
         if self.server.leads().await {
             let state = self.server.system()?.state();
             let found = |pool: &PoolService| Found {
