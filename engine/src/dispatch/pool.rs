@@ -10,6 +10,7 @@ use daos_wire as wire;
 use daos_wire::pool::PoolMapReply;
 use daos_wire::{Opcode, decode};
 use std::rc::Rc;
+use uuid::Uuid;
 
 /// Carries out a pool or container operation of context 0.
 ///
@@ -24,7 +25,7 @@ pub async fn execute(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -> Resu
         // Most of them need no quorum.
         Opcode::PoolShardReport => {
             let request: wire::shards::ShardReportRequest = decode(body)?;
-            return encode(service.pool(request.pool)?.pool_map.shard_report(&service.cluster, request).await);
+            return encode(find(service, request.pool).await?.pool_map.shard_report(&service.cluster, request).await);
         }
         // It ends the turn that the others wait for.
         Opcode::PoolStopService => {
@@ -34,12 +35,25 @@ pub async fn execute(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -> Resu
         _ => {}
     }
     let pool = wire::pool_of(body).ok_or_else(|| Der::PROTO.err("a request that names no pool"))?;
-    let pool = service.pool(pool)?;
+    let pool = find(service, pool).await?;
     let audit = pool.containers.audit_entry(opcode, body);
     let answer = pool.db.answer(execute_here(&pool, &service.cluster, opcode, body)).await?;
     audit.into_iter().for_each(Entry::log);
     pool.operations.add(opcode);
     Ok(answer)
+}
+
+/// As [`Service::pool`]. A rank that has lost its part of a pool must not say that the pool, or what is asked of it, doesn't exist.
+async fn find(service: &Service, pool: Uuid) -> Result<Rc<PoolService>> {
+    let missing = match service.pool(pool) {
+        Err(error) if error.code() == Der::NONEXIST => error,
+        found => return found,
+    };
+    let may_be_elsewhere = match service.node.pool_find(wire::mgmt::PoolFindRequest { pool: pool.to_string() }).await {
+        Ok(found) => found.service_ranks != [service.node.rank()],
+        Err(error) => !matches!(error.code(), Der::NONEXIST | Der::AGAIN),
+    };
+    Err(if may_be_elsewhere { Der::NOTREPLICA.err(missing.message()) } else { missing })
 }
 
 async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opcode, body: &[u8]) -> Result<Vec<u8>> {

@@ -68,6 +68,11 @@ impl Cluster {
         self.group.borrow().members.contains_key(&rank)
     }
 
+    /// Differs for each start of a rank's engine.
+    pub(crate) fn incarnation_of(&self, rank: Rank) -> Option<u64> {
+        self.group.borrow().members.get(&rank).map(|it| it.incarnation)
+    }
+
     /// That a rank is in the group map, and not taken for dead.
     ///
     /// # Errors

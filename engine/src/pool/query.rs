@@ -4,8 +4,8 @@ use super::service::PoolService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
 use crate::pool_map::space::{TargetSpaces, is_down};
-use daos_common::Result;
 use daos_common::props::co;
+use daos_common::{Der, Result};
 use daos_wire::Opcode;
 use daos_wire::pool::{
     ContEntry, PoolListContReply, PoolQueryReply, PoolQueryRequest, PoolSpace, RebuildState, TargetSpaceReply,
@@ -49,7 +49,7 @@ impl PoolService {
         })
     }
 
-    /// Space of every target, by rank. A rank that is not up doesn't fail it: the others' figures are what there is.
+    /// Space of every target, by rank. A rank that is not up, or has lost the pool, doesn't fail it: the others' figures are what there is.
     ///
     /// # Errors
     /// Of the first rank that answers with an error of its own.
@@ -63,7 +63,7 @@ impl PoolService {
                     spaces.targets.push((rank, reply.targets));
                     spaces.filled.extend(reply.filled);
                 }
-                Err(error) if is_down(&error) => spaces.dead.push(rank),
+                Err(error) if is_down(&error) || error.code() == Der::NONEXIST => spaces.dead.push(rank),
                 Err(error) => return Err(error.at(format!("on rank {rank}"))),
             }
         }

@@ -30,6 +30,8 @@ struct Heard {
     since: Option<u64>,
     /// Who knows it.
     knows: BTreeSet<Rank>,
+    /// The incarnations that were asked.
+    incarnations: HashMap<Rank, Option<u64>>,
     /// Whose replica is gone.
     bare: BTreeSet<Rank>,
     /// Who failed to make one.
@@ -37,8 +39,8 @@ struct Heard {
 }
 
 impl PoolDb {
-    /// Looks after the replicas as long as this one leads in this tenure.
-    pub(crate) async fn watch_replicas(self: Rc<Self>, cluster: Rc<Cluster>) {
+    /// Looks after the replicas as long as this one leads in this tenure. `lacks_pool` is told of ranks that have nothing of the pool.
+    pub(crate) async fn watch_replicas(self: Rc<Self>, cluster: Rc<Cluster>, lacks_pool: impl Fn(Rank)) {
         let (tenure, mut heard) = (self.replica.tenure(), Heard::default());
         let alarm = Alarm::new(&cluster.node, Kind::ServiceReplica, format!("service of pool {}", self.pool));
         loop {
@@ -49,7 +51,7 @@ impl PoolDb {
             if !cluster.has_lease() {
                 continue;
             }
-            match self.look_at_replicas(&cluster, &mut heard).await {
+            match self.look_at_replicas(&cluster, &mut heard, &lacks_pool).await {
                 Ok(()) => alarm.clear(),
                 Err(error) => {
                     tracing::warn!("pool {}: its service gets no other replicas yet: {error}", self.pool);
@@ -61,7 +63,12 @@ impl PoolDb {
         }
     }
 
-    async fn look_at_replicas(&self, cluster: &Rc<Cluster>, heard: &mut Heard) -> Result<()> {
+    async fn look_at_replicas(
+        &self,
+        cluster: &Rc<Cluster>,
+        heard: &mut Heard,
+        lacks_pool: &dyn Fn(Rank),
+    ) -> Result<()> {
         let Some((since, replicas)) = self.replica.settle_members().await? else { return Ok(()) };
         if heard.since != Some(since) {
             *heard = Heard { since: Some(since), ..Heard::default() };
@@ -73,16 +80,20 @@ impl PoolDb {
         let all_are = |rank: &Rank, state| map.targets_of(*rank).iter().all(|target| target.state == state);
         // One that was away may have lost what it had.
         heard.knows.retain(|rank| is_there(rank) && !all_are(rank, ComponentState::Down));
+        heard.knows.retain(|rank| heard.incarnations.get(rank) == Some(&cluster.incarnation_of(*rank)));
         let refusing = self.replica.take_refusing();
         let asked: Vec<Rank> = map
             .ranks()
             .filter(|rank| is_there(rank) && (!heard.knows.contains(rank) || refusing.contains(rank)))
             .collect();
+        heard.incarnations.extend(asked.iter().map(|rank| (*rank, cluster.incarnation_of(*rank))));
         let mut request = ReplicasRequest { pool: self.pool, replicas: replicas.clone(), since, make: false };
         for (rank, answer) in cluster.broadcast::<_, bool>(&asked, Opcode::PoolReplicas, &request).await {
             let has_one = match answer {
-                // It has nothing of the pool.
-                Err(error) if error.code() == Der::NONEXIST => false,
+                Err(error) if error.code() == Der::NONEXIST => {
+                    lacks_pool(rank);
+                    false
+                }
                 Err(error) => {
                     tracing::debug!("pool {}: where its service is, rank {rank} doesn't know: {error}", self.pool);
                     continue;

@@ -4,6 +4,7 @@ use super::failed_targets::TargetProblem;
 use super::state::MapService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
+use daos_common::Rank;
 use daos_common::pool_map::{Balancing, PoolMap, Spared, Target, Wanted};
 use daos_common::props::co;
 use daos_proto::health::Severity::{Error, Notice, Warning};
@@ -26,6 +27,14 @@ impl MapService {
         let away = map.targets.iter().filter(is_away).map(|it| it.rank.0);
         let effects = self.of_excluded(cluster, &map).into_iter().chain(self.of_rebuild(cluster, &map));
         found.extend(effects.map(|it| if map.stopped { it } else { it.of_ranks(away.clone()) }));
+        found.extend(
+            self.absent
+                .borrow()
+                .bare
+                .iter()
+                .filter(|rank| cluster.check_up(**rank).is_ok())
+                .filter_map(|rank| self.of_bare(&map, *rank)),
+        );
         found.extend(self.of_containers());
         found.extend(self.of_settings(&map));
         found.extend(self.of_failed_drains());
@@ -53,6 +62,28 @@ impl MapService {
                 remedy,
             )
             .of_ranks([rank.0])
+    }
+
+    fn of_bare(&self, map: &PoolMap, rank: Rank) -> Option<Condition> {
+        let (pool, Rank(number)) = (self.db.pool, rank);
+        let target = map.targets_of(rank).iter().find(|it| it.state.takes_part() || it.wanted == Wanted::In)?;
+        let (severity, first) = match target.state.takes_part() {
+            true => (Error, format!("`dmg pool exclude {pool} --ranks {number}`, ")),
+            false => (Warning, String::new()),
+        };
+        let remedy = format!(
+            "put its storage back (`dmg check` finds orphans), or have it rebuilt: {first}`dmg pool reintegrate {pool} --ranks {number}`"
+        );
+        Some(
+            Kind::Target
+                .found(
+                    severity,
+                    &format!("pool {pool} rank {number}"),
+                    "the rank has started without this pool",
+                    remedy,
+                )
+                .of_ranks([number]),
+        )
     }
 
     fn of_excluded(&self, cluster: &Cluster, map: &PoolMap) -> Option<Condition> {

@@ -58,7 +58,9 @@ struct Answers {
 impl MapService {
     /// Looks after the ranks as long as this replica leads in this tenure.
     pub(crate) async fn watch_ranks(self: Rc<Self>, cluster: Rc<Cluster>) {
-        cluster.node.runtime.spawn(self.db.clone().watch_replicas(cluster.clone())).detach();
+        let own = self.clone();
+        let lacks_pool = move |rank| _ = own.absent.borrow_mut().bare.insert(rank);
+        cluster.node.runtime.spawn(self.db.clone().watch_replicas(cluster.clone(), lacks_pool)).detach();
         cluster.node.runtime.spawn(self.clone().watch_retired(cluster.clone())).detach();
         self.absent.take();
         self.absent.borrow_mut().leases.begin(cluster.node.runtime.now());
@@ -105,7 +107,9 @@ impl MapService {
         let has_fenced = !self.ranks_to_fence(cluster, &self.db.map())?.is_empty();
         let is_hurt = |rank: Rank| {
             let is_there = rank == cluster.node.rank() || (cluster.is_member(rank) && !cluster.is_dead(rank));
-            !is_there || self.db.map().targets_of(rank).iter().any(|target| target.state == ComponentState::Down)
+            !is_there
+                || answers.bare.contains(&rank)
+                || self.db.map().targets_of(rank).iter().any(|target| target.state == ComponentState::Down)
         };
         let allowed = match has_fenced || self.db.map().ranks().any(is_hurt) {
             true => Some(cluster.node.self_heal().await),
@@ -170,6 +174,8 @@ impl MapService {
             let returning = map.returning(rank);
             if returning.len() > self.with_problem(&returning, Problem::is_failure).len()
                 || !leaving(&map, rank).is_empty()
+                || (self.absent.borrow().bare.contains(&rank)
+                    && map.targets_of(rank).iter().any(|it| it.state.takes_part()))
             {
                 match self.reach(cluster, rank).await {
                     Ok(reply) => {
@@ -193,7 +199,7 @@ impl MapService {
         answers
     }
 
-    /// Takes out the targets that are dead or excluded, and takes back those that answer again; the ranks of both.
+    /// Takes out the targets that are dead, excluded or without the pool, and takes back those that answer again; the ranks of both.
     fn exclude_and_reintegrate(
         &self,
         cluster: &Cluster,
@@ -214,7 +220,9 @@ impl MapService {
                 && absent.leases.has_expired(rank, now);
             let excluded = leaving(map, rank);
             let knows = is_gone || answers.bare.contains(&rank) || answers.known.get(&rank) == Some(&known);
-            if excludes && is_gone {
+            // The checker has its own ways with a rank that lacks a pool.
+            let is_bare = answers.bare.contains(&rank) && !cluster.node.closed.get();
+            if excludes && (is_gone || is_bare) {
                 let ids: Vec<u32> = map.targets_of(rank).iter().map(|target| target.id).collect();
                 if self.lose(map, &ids, cluster.node.clock.now())? {
                     lost.push(rank);

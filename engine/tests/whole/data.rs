@@ -425,7 +425,7 @@ fn refusals() {
     assert_eq!(code(send(&request)), Der::HLC_SYNC);
     request.header.epoch = 0;
     request.header.pool = Uuid::new_v4();
-    assert_eq!(code(send(&request)), Der::NONEXIST);
+    assert_eq!(code(send(&request)), Der::STALE);
     let (other, _) = world.open_cont(pool_handle, "box", flags::OPEN_RO).unwrap();
     fetch(&world, other, "d", vec![single("v", 1)], vec![1]).unwrap();
     let close = ContHandleRequest { pool: super::world::POOL, cont_handle: handle };

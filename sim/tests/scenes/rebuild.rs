@@ -8,6 +8,8 @@ use daos_common::oclass::ObjectClass;
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Iod, IodKind, ObjectId, Result};
 use daos_sim::client::Client;
+use daos_sim::world::World;
+use futures_util::future::{join, join_all};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -264,12 +266,34 @@ fn a_drain_outlasts_a_crash() {
         for number in 0..16 {
             scene.write(number, b"dkey", number).await;
         }
-        world.keep_down(3, true);
-        world.kill(3);
-        scene.until(2, ComponentState::Down).await;
+        scene.lose(3).await;
         assert!(world.want("tank", 2, Wanted::Drained).await);
         world.sleep(Duration::from_secs(5)).await;
         world.keep_down(3, false);
         scene.until(2, ComponentState::DownOut).await;
+    });
+}
+
+/// Aim: a rank that is back at once, but without the pool, never answers that something doesn't exist. It is excluded and named.
+#[test]
+fn a_rank_without_the_pool_is_excluded() {
+    let world = || World::on(daos_fabric::MemoryConfig::default(), 4).unwrap();
+    Scene::play_in(world, 3, "RP_2G1", async |scene @ Scene { world, client, .. }| {
+        // A rank without a replica of the service, and then its leader.
+        for rank in [3, 0] {
+            for number in 0..16 {
+                scene.write(number, b"dkey", number).await;
+            }
+            world.kill(rank);
+            std::fs::remove_dir_all(world.storage(rank).join(client.container.pool().uuid().to_string())).unwrap();
+            world.sleep(Duration::from_secs(1)).await;
+            let writes = (0..16).map(|number| scene.write(number, b"later", number));
+            join(client.container.query(&client.context), join_all(writes)).await.0.unwrap();
+            scene.until(2, ComponentState::Down).await;
+            assert!(world.health().await.iter().any(|it| it.detail.contains("without this pool")));
+            assert!(world.want("tank", rank, Wanted::In).await);
+            scene.until(8, ComponentState::UpIn).await;
+            assert_eq!(join_all((0..16).map(|number| scene.verify(number))).await, [4; 16]);
+        }
     });
 }

@@ -50,6 +50,10 @@ pub(crate) fn fail(target: &Target, incoming: Incoming, error: &Error) {
     }
     tracing::debug!("{error}");
     match wire::pool_of(incoming.message.body()) {
+        // The sender would take it for a missing key. The pool's service knows whether the pool is gone, or only this part of it.
+        Some(pool) if error.code() == Der::NONEXIST && target.shards.get(pool).is_err() => {
+            incoming.fail(&Der::STALE.err(error.message()))
+        }
         Some(pool) if !error.code().is_routine() => incoming.fail(&target.error_for_sender(pool, error.clone())),
         _ => incoming.fail(error),
     }
