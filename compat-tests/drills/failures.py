@@ -1,9 +1,11 @@
 """Drills of the runbooks for failures."""
 
 import errno
+import os
 import re
 import shutil
 import signal
+import subprocess
 import time
 
 import mounts
@@ -33,6 +35,27 @@ def reboot(site, row):
     host.plug(1, first)
     host.start()
     site.await_rebuild(0)
+
+
+@drill("a crash or a reboot")
+def unclean_mount(site, row):
+    """Also the files that have no target left to ask give an error."""
+    site.start()
+    run("daos container create tank scratch --type POSIX --properties rd_fac:0 --file-oclass S1")
+    assert site.files("put", container="scratch") == {}
+    mount = site.top / "mount"
+    mount.mkdir()
+    run(f"dfuse --disable-caching {mount} tank scratch")
+    files = [os.open(path, os.O_RDONLY) for path in mount.iterdir()]
+    site.hosts[3].kill()
+    site.await_fault("unclean")
+    site.await_rebuild(2)
+    for file in files:
+        assert b"Input/output" in subprocess.run(["cat"], stdin=file, capture_output=True, timeout=60, check=False).stderr
+    site.hosts[3].start()
+    site.await_rebuild(0)
+    run("daos container set-prop tank scratch status:healthy")
+    assert all(os.read(file, 5) == b"<cold" for file in files)
 
 
 @drill("a power failure of all hosts", outage=True)

@@ -104,8 +104,7 @@ pub(super) async fn exchange(
         let made = message(container, work, protocol, header, operation.is_resent.get(), staging).await;
         let Message { leader, opcode, body, payload } = match made {
             Err(error) if error.code() == Der::UNREACH => {
-                Box::pin(container.pool.look_for_map(context)).await;
-                retry.patiently(context, error).await.map_err(beyond_redundancy)?;
+                Box::pin(container.await_targets(context, &mut retry, error)).await.map_err(beyond_redundancy)?;
                 continue;
             }
             Err(error) => return Err(error),

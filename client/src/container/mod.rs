@@ -10,6 +10,7 @@ pub(crate) mod file_hints;
 pub(crate) mod framing;
 pub mod handle;
 pub mod oid;
+mod outage;
 pub(crate) mod owners;
 pub mod placement;
 mod reopen;

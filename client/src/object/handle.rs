@@ -335,8 +335,9 @@ impl Object {
                 Ok(place) => place,
                 Err(error) if request.has_substitute => return Err(error),
                 Err(error) => {
-                    Box::pin(self.container.pool.look_for_map(context)).await;
-                    Box::pin(retry.patiently(context, error)).await.map_err(beyond_redundancy)?;
+                    Box::pin(self.container.await_targets(context, &mut retry, error))
+                        .await
+                        .map_err(beyond_redundancy)?;
                     continue;
                 }
             };

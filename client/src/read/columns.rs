@@ -92,8 +92,7 @@ impl GroupQuery<'_> {
                 Err(error) if is_passing(error.code()) => error,
                 outcome => return outcome.map(Answers::Columns),
             };
-            object.container.pool.look_for_map(context).await;
-            retry.patiently(context, error).await.map_err(beyond_redundancy)?;
+            Box::pin(object.container.await_targets(context, &mut retry, error)).await.map_err(beyond_redundancy)?;
         }
     }
 

@@ -81,8 +81,7 @@ impl EcFetch<'_> {
                     }
                 }
                 Err(error) if is_passing(error.code()) => {
-                    object.container().pool().look_for_map(context).await;
-                    retry.patiently(context, error).await?;
+                    Box::pin(object.container().await_targets(context, &mut retry, error)).await?;
                 }
                 outcome => return outcome,
             }

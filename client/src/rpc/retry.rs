@@ -80,6 +80,11 @@ impl Retry {
         }
     }
 
+    /// Whether the quick attempts are over.
+    pub(crate) fn is_at_longest_pause(&self) -> bool {
+        self.pause_ms == LONGEST_PAUSE_MS
+    }
+
     /// Whether its waiter has given it up.
     pub(crate) fn is_given_up(&self) -> bool {
         self.waiter.is_some() && self.is_over()
