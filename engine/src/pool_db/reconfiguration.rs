@@ -199,12 +199,31 @@ fn rearranged(map: &PoolMap, replicas: &[Rank], leader: Rank, ready: &[Rank], wa
             ready.iter().filter(|rank| !replicas.contains(rank)).min_by_key(|rank| crowding(&paths, &rest, **rank))?;
         (crowding(&paths, &rest, *new) < crowding(&paths, &rest, old)).then(|| [rest, vec![*new]].concat())
     };
+    // An even number survives no more hosts than one less, and may not survive a rack.
+    let wanted = if replicas.len().is_multiple_of(2) && depends_on_a_rack(map, replicas) {
+        wanted.min(replicas.len() - 1)
+    } else {
+        wanted
+    };
     let mut next = match replicas.len() > wanted {
         true => spread(map, vec![leader], without(leader), wanted),
         false => without(leader).into_iter().find_map(moved).unwrap_or_else(|| replicas.to_vec()),
     };
     next.sort_unstable();
     next
+}
+
+/// Whether one of three or more racks has at least half of the voters.
+pub(crate) fn depends_on_a_rack(map: &PoolMap, voters: &[Rank]) -> bool {
+    let paths = map.fault_paths();
+    let racks = |depth: usize| {
+        let mut counts = HashMap::<u32, usize>::new();
+        let above_hosts = voters.iter().filter_map(|rank| paths.get(rank)?.split_last()?.1.get(depth));
+        above_hosts.for_each(|rack| *counts.entry(*rack).or_default() += 1);
+        counts
+    };
+    let top = (0..).map(racks).find(|counts| counts.len() != 1).unwrap_or_default();
+    top.len() > 2 && top.values().any(|count| 2 * count >= voters.len())
 }
 
 /// For each level of a rank's fault path, from the top: how many of the `chosen` are there too.
@@ -275,5 +294,16 @@ mod tests {
         assert_eq!(left(&retired, 3), ranks(0..3));
         assert_eq!(left(&retired, 1), ranks(0..5));
         assert_eq!(left(&Retired::default(), 3), ranks(0..5));
+    }
+
+    /// Aim: of four voters in three racks one goes, so that no rack has half of them. Five stay, since they survive two hosts.
+    #[test]
+    fn no_rack_keeps_half_of_the_votes() {
+        let place = |(rank, rack)| RankPlace { rank: Rank(rank), targets: 1, fault_domain: format!("/{rack}/{rank}") };
+        let map = PoolMap::from_ranks(1, &(0..).zip("abccc".chars()).map(place).collect::<Vec<_>>()).unwrap();
+        let voters = |count| rearranged(&map, &ranks(0..count), Rank(3), &ranks(0..count), 5);
+        assert_eq!(voters(4), ranks([0, 1, 3]));
+        assert_eq!(replacements(&map, &voters(4), &BTreeSet::new(), ranks(0..4), 5), voters(4));
+        assert!(voters(5).len() == 5 && depends_on_a_rack(&map, &voters(5)));
     }
 }

@@ -4,6 +4,7 @@ use super::failed_targets::TargetProblem;
 use super::state::MapService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
+use crate::pool_db::reconfiguration::depends_on_a_rack;
 use daos_common::Rank;
 use daos_common::pool_map::{Balancing, PoolMap, Spared, Target, Wanted};
 use daos_common::props::co;
@@ -145,6 +146,16 @@ impl MapService {
                 Warning,
                 &format!("pool {pool}"),
                 "its self_heal is restricted: failures wait for an administrator",
+                remedy,
+            ));
+        }
+        if depends_on_a_rack(map, &self.db.service_ranks()) {
+            let remedy =
+                format!("add hosts in the other racks, or take three replicas: `dmg pool set-prop {pool} svc_rf:1`");
+            found.push(Kind::Placement.found(
+                Notice,
+                &format!("service of pool {pool}"),
+                "it would lose its quorum with one rack",
                 remedy,
             ));
         }
