@@ -11,7 +11,7 @@ import time
 import mounts
 from launcher import ask, attempt, run, wait_for
 from manual import drill, runbooks
-from procedures import device, replace_device
+from procedures import add_host, device, replace_device
 
 MAPPED = "--scm-size 64MiB --nvme-size 2GiB --mem-ratio 50%"
 
@@ -308,11 +308,13 @@ def management_restored(site, row):
     site.start()
     run("dmg system set-attr last:change")
     row.run("ms backup", config=site.hosts[3].file, file=site.top / "backup")
+    later = add_host(site)
     for host in site.hosts[:3]:
         host.kill()
         shutil.rmtree(host.database)
     site.await_fault("ms_quorum")
     site.hosts[3].kill()
+    later.kill()
     row.run("ms restore", config=site.hosts[1].file, file=site.top / "backup")
     for host in site.hosts:
         host.start()

@@ -3,7 +3,7 @@
 use super::relocate::relocate_members;
 use crate::base::version;
 use crate::node::server::Server;
-use crate::system::membership::{CHANGING_EVENTS, on_event, on_join};
+use crate::system::membership::{CHANGING_EVENTS, on_event, on_join, on_join_after_restore};
 use crate::system::state::State;
 use daos_common::{Der, Result};
 use daos_proto::ctl::HealthReq;
@@ -47,7 +47,14 @@ pub async fn join(server: &Server, request: JoinReq, peer: Option<IpAddr>) -> Re
         relocate_members(server).await?;
     }
     let moves = moves || has_moved(server, uuid, &address).await?;
-    let enter = |state: &State| on_join(state, &request, (uuid, &address), founds, moves);
+    let may_be_forgotten = request.rank != u32::MAX && server.replica()?.standing().was_recovered;
+    let enter = |state: &State| match may_be_forgotten
+        && !state.members.contains_key(&request.rank)
+        && state.member_by_uuid(uuid).is_none()
+    {
+        true => on_join_after_restore(state, &request, (uuid, &address)),
+        false => on_join(state, &request, (uuid, &address), founds, moves),
+    };
     let state = server.replica()?.commit(enter).await?;
     let member = state.member_by_uuid(uuid).ok_or_else(|| Der::MISC.err("join: the member got lost"))?;
     tracing::info!("rank {} joined: engine {uuid} at {}, {}", member.rank, member.address, member.uri);

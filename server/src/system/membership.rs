@@ -58,6 +58,23 @@ pub fn on_join(
     }
 }
 
+/// As [`on_join`], for an engine that has got its rank after the state from which the database was restored. It keeps that rank, by
+/// which its pools know it.
+///
+/// # Errors
+/// As [`on_join`].
+pub(crate) fn on_join_after_restore(state: &State, request: &JoinReq, engine: (Uuid, &str)) -> Result<Option<Change>> {
+    const FORGOTTEN_MAX: u32 = 10_000;
+    if request.rank > state.next_rank.saturating_add(FORGOTTEN_MAX) {
+        return on_join(state, request, engine, false, false);
+    }
+    let mut change = on_join(state, &JoinReq { rank: u32::MAX, ..request.clone() }, engine, false, false)?;
+    if let Some(Change::AddMember(member)) = &mut change {
+        member.rank = request.rank;
+    }
+    Ok(change)
+}
+
 /// The change that a RAS event calls for. One about an earlier incarnation of an engine changes nothing.
 ///
 /// # Errors

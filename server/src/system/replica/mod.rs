@@ -97,6 +97,8 @@ pub struct Standing {
     pub voters: usize,
     /// Whether it is one of them.
     pub is_voter: bool,
+    /// Whether the database was ever restored or recovered, and so may lack changes.
+    pub was_recovered: bool,
     /// Why it is out of service.
     pub failure: Option<Error>,
 }
@@ -411,6 +413,7 @@ impl Replica<'_> {
                 voters,
                 is_voter: self.voters().contains_key(&self.id),
                 failure: None,
+                was_recovered: self.log.database().is_some_and(|it| it.recoveries > 0),
             });
             if let Some(Err(_)) = self.raft.within(RENEWAL, metrics.changed()).await {
                 return;
