@@ -377,7 +377,7 @@ impl Object {
                 damaged.push(place.shard);
                 sound(&damaged).is_ok()
             } else {
-                matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::INPROGRESS) && others()
+                matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::INPROGRESS | Der::STALE) && others()
             };
             if has_others {
                 silent.push(place.shard);

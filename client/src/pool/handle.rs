@@ -3,7 +3,7 @@
 //! A [`Pool`] belongs to the process: any context may use it. What changes (the map, the service's ranks) is swapped
 //! whole, so a reader keeps the version it took.
 
-use super::eviction::{Eviction, OpenRecord, call_recovering};
+use super::eviction::{Eviction, GONE, OpenRecord, call_recovering};
 use super::lookup;
 use crate::rpc::retry::TIMEOUT;
 use crate::rpc::send::{is_refusal, meanwhile};
@@ -231,7 +231,9 @@ impl Pool {
             return Ok(());
         }
         let body = PoolHandleRequest { pool: self.uuid, handle: self.handle };
-        let reply: PoolMapReply = self.call(context, Opcode::PoolMapFetch, &body).await?;
+        // To the operation that needs the map, `NONEXIST` would mean that its key is missing.
+        let gone = |error: Error| if error.code() == Der::NONEXIST { GONE.err(error.message()) } else { error };
+        let reply: PoolMapReply = self.call(context, Opcode::PoolMapFetch, &body).await.map_err(gone)?;
         self.learn_map(reply.map);
         Ok(())
     }

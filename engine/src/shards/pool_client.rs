@@ -90,7 +90,10 @@ impl RankPools {
     /// `NO_HDL`; what reaching the pool service says.
     pub async fn check_handle(self: &Rc<Self>, pool: Uuid, handle: Uuid) -> Result<HandleCheckReply> {
         let request = HandleCheckRequest { pool, cont_handle: handle, brief: true };
-        self.ask_pool_service(pool, Opcode::PoolHandleCheck, &request).await
+        // The client would take `NONEXIST` for a missing key.
+        let no_handle =
+            |error: Error| if error.code() == Der::NONEXIST { Der::NO_HDL.err(error.message()) } else { error };
+        self.ask_pool_service(pool, Opcode::PoolHandleCheck, &request).await.map_err(no_handle)
     }
 
     pub(crate) async fn ask_pool_service<Q: Serialize, R: DeserializeOwned>(
