@@ -126,6 +126,8 @@ pub(crate) trait Transport {
     fn check_liveness(&self) {}
     /// Ends connections to a peer at once.
     fn hang_up(&self, _address: &[u8]) {}
+    /// Ends those of them that were begun here.
+    fn disconnect(&self, _address: &[u8]) {}
     /// The time by which timeouts run.
     fn now(&self) -> Instant;
     /// In a simulated network: lets time pass to the next delivery, at most to `limit`; whether it did.

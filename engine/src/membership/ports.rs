@@ -76,15 +76,12 @@ impl Cluster {
         let endpoint = self.node.runtime.endpoint();
         let Ok(peer) = endpoint.peer(uri) else { return false };
         let request = Request { opcode: Opcode::Ping as u16, body: Vec::new(), payload: &[&PAYLOAD], timeout: TIMEOUT };
-        let is_lost = endpoint
-            .call_authenticated(&peer, request)
-            .await
-            .is_err_and(|error| matches!(error.code(), Der::TIMEDOUT | Der::UNREACH));
-        if is_lost {
+        let failure = endpoint.call_authenticated(&peer, request).await.err().map(|error| error.code());
+        if failure == Some(Der::TIMEDOUT) {
             // TCP would wait for minutes before it tries again.
-            endpoint.hang_up(&peer);
+            endpoint.disconnect(&peer);
         }
-        !is_lost
+        !matches!(failure, Some(Der::TIMEDOUT | Der::UNREACH))
     }
 
     /// Blames the ranks that fail, and tells them; or this one, if all of several fail.

@@ -192,6 +192,11 @@ impl Endpoint {
         self.core.transport.hang_up(&peer.entry.address);
     }
 
+    /// Ends the connections that this process began to a peer; the next call makes a new one. No other peer is affected.
+    pub fn disconnect(&self, peer: &Peer) {
+        self.core.transport.disconnect(&peer.entry.address);
+    }
+
     /// What this endpoint has counted.
     pub fn statistics(&self) -> Statistics {
         *self.core.statistics.borrow()

@@ -99,8 +99,18 @@ impl Hurried {
 pub(crate) fn hang_up(ours: &Addresses, own: &[u8], peer: &[u8]) {
     let (Some(own), Some(peer)) = (socket_address(own), socket_address(peer)) else { return };
     // One that the peer began comes from any of its host's ports.
-    let is_between = |(here, there): (SocketAddr, SocketAddr)| there == peer || here == own;
-    for connection in sockets(|fd| ends(ours, fd, |host| host == peer.ip()).is_some_and(is_between)) {
+    shut_down(ours, peer.ip(), |(here, there)| there == peer || here == own);
+}
+
+/// Ends only the connections that were begun here to `peer`.
+pub(crate) fn disconnect(ours: &Addresses, peer: &[u8]) {
+    if let Some(peer) = socket_address(peer) {
+        shut_down(ours, peer.ip(), |(_, there)| there == peer);
+    }
+}
+
+fn shut_down(ours: &Addresses, host: IpAddr, fits: impl Fn((SocketAddr, SocketAddr)) -> bool) {
+    for connection in sockets(|fd| ends(ours, fd, |other| other == host).is_some_and(&fits)) {
         // SAFETY: an open descriptor.
         unsafe { libc::shutdown(connection.as_raw_fd(), libc::SHUT_RDWR) };
     }
@@ -205,6 +215,10 @@ mod tests {
         assert_eq!(steps, Some((hurried.size + STEP - 1) / STEP));
         hang_up(&ours, &sockaddr_bytes(own_at), &sockaddr_bytes(peer_at));
         assert!(!is_open(&mut to_peer) && is_open(&mut to_other) && is_open(&mut accepted));
+        ours.note(&sockaddr_bytes(other_at));
+        disconnect(&ours, &sockaddr_bytes(other_at));
+        disconnect(&ours, &sockaddr_bytes(SocketAddr::new(from.ip(), 1)));
+        assert!(!is_open(&mut to_other) && is_open(&mut accepted), "others on the peer's host keep their connections");
         hang_up(&ours, &sockaddr_bytes(own_at), &sockaddr_bytes(SocketAddr::new(from.ip(), 1)));
         assert!(!is_open(&mut accepted));
         hang_up(&ours, b"shm", b"shm");

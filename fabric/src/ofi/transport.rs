@@ -519,6 +519,12 @@ impl Transport for OfiTransport {
         }
     }
 
+    fn disconnect(&self, address: &[u8]) {
+        if self.is_tcp {
+            connections::disconnect(&self.addresses.borrow(), address);
+        }
+    }
+
     fn now(&self) -> Instant {
         Instant::now()
     }
