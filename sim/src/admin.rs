@@ -199,7 +199,7 @@ impl World {
     }
 
     /// Asks the first engine that runs; `None` if it doesn't answer.
-    pub(crate) async fn ask(&self, method: Method, request: &[u8]) -> Option<Vec<u8>> {
+    pub async fn ask(&self, method: Method, request: &[u8]) -> Option<Vec<u8>> {
         let service = (0..self.engines()).find_map(|rank| self.service(rank))?;
         let call = calls::call(&service, method, request);
         // One that is killed meanwhile never answers.

@@ -22,6 +22,8 @@ use std::time::Duration;
 
 /// Requests that one rank sends.
 const FAN_OUT: usize = 16;
+/// How often a request is sent again that was lost with a connection.
+const RESENDS: usize = 3;
 /// How much longer than those whom it asks a rank may take.
 const MARGIN: Duration = Duration::from_secs(2);
 
@@ -103,8 +105,7 @@ impl Cluster {
     }
 
     async fn ask_part(self: &Rc<Self>, opcode: Opcode, body: &[u8], ranks: Vec<Rank>) -> Answers {
-        let ask =
-            |rank: Rank| async move { (rank, self.call_raw(rank, opcode, body.to_vec(), self.node.timeout).await) };
+        let ask = |rank: Rank| async move { (rank, self.ask_rank(rank, opcode, body).await) };
         let (first, others) = match ranks.split_first() {
             None => return Vec::new(),
             Some((&first, [])) => return vec![ask(first).await],
@@ -119,11 +120,25 @@ impl Cluster {
             }
             Err(error) => {
                 tracing::debug!("rank {first} did not hand on operation {}: {error}", opcode as u16);
+                if error.code() == Der::NOREPLY {
+                    return join_all(ranks.into_iter().map(ask)).await;
+                }
                 let mut answers = join_all(others.iter().map(|&rank| ask(rank))).await;
                 answers.push((first, Err(error)));
                 answers
             }
         }
+    }
+
+    async fn ask_rank(self: &Rc<Self>, rank: Rank, opcode: Opcode, body: &[u8]) -> Result<Vec<u8>> {
+        let call = || self.call_raw(rank, opcode, body.to_vec(), self.node.timeout);
+        for _ in 0..RESENDS {
+            match call().await {
+                Err(error) if error.code() == Der::NOREPLY => {}
+                answer => return answer,
+            }
+        }
+        call().await
     }
 }
 

@@ -38,7 +38,7 @@ impl TargetSpaces {
 
 /// Whether a rank's failure to answer says that it is not up: gone, on its way, or not known to the system.
 pub(crate) fn is_down(error: &Error) -> bool {
-    matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::OOG | Der::INPROGRESS)
+    matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::NOREPLY | Der::OOG | Der::INPROGRESS)
 }
 
 impl TargetSpaces {

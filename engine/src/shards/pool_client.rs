@@ -24,7 +24,7 @@ const PING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Whether an error says that another replica should be asked.
 pub fn is_elsewhere(error: &Error) -> bool {
-    matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::NOTLEADER | Der::NOTREPLICA | Der::OOG)
+    matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::NOREPLY | Der::NOTLEADER | Der::NOTREPLICA | Der::OOG)
 }
 
 impl RankPools {

@@ -2,6 +2,9 @@
 
 use crate::Scene;
 use daos_engine::node::conditions::Kind;
+use daos_proto::Message;
+use daos_proto::drpc::Method;
+use daos_proto::mgmt::{PoolQueryReq, PoolQueryResp};
 use daos_sim::client::Client;
 
 /// Aim: one end of a one-way link is excluded, stays out under another leader, and is back when the link is.
@@ -53,5 +56,21 @@ fn the_half_with_the_quorum_serves() {
         world.heal();
         scene.pass_s(15).await;
         assert_eq!((world.excluded("tank"), world.conditions()), (Some([].into()), Vec::new()));
+    });
+}
+
+/// Aim: a message that is lost between engines fails no management call, and leaves no rank out of its answer.
+#[test]
+fn a_query_survives_lost_messages() {
+    Scene::play(4, 3, "RP_2G1", async |scene| {
+        let pool = scene.client.container.pool();
+        scene.world.network.lose(20_000);
+        for _ in 0..100 {
+            let id = pool.uuid().to_string();
+            let request = PoolQueryReq { id, svc_ranks: (0..4).collect(), query_mask: 1, ..Default::default() };
+            let answer = scene.world.ask(Method::PoolQuery, &request.encode_to_vec()).await.unwrap();
+            let answer = PoolQueryResp::decode(answer.as_slice()).unwrap();
+            assert_eq!((answer.status, answer.tier_stats.first().map(|it| it.total)), (0, Some(8 * (16 << 20))));
+        }
     });
 }
