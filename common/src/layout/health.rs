@@ -279,7 +279,13 @@ impl Losses {
             let breaks =
                 |is_out: &dyn Fn(&Target) -> bool| may_break_group(&then, spread.level, exposure.tolerated, is_out);
             let freezes = *scope == Scope::All || breaks(&|it| !it.is_read());
-            if (exposure.tolerated == 0 && *scope > Scope::Redundant)
+            // The unprotected shards of a target that was read are not frozen: a drain has moved them.
+            let misses_unprotected = match scope {
+                Scope::Redundant => false,
+                Scope::Unprotected => then.targets.iter().filter(is_missed).any(|it| !it.is_read()),
+                Scope::All => true,
+            };
+            if (exposure.tolerated == 0 && misses_unprotected)
                 || (freezes && breaks(&|it| is_gone(it) || it.recency() < newest))
             {
                 return Ok(true);

@@ -4,7 +4,7 @@ use super::*;
 use crate::Rank;
 use crate::lost::LostData;
 use crate::placement::tests::{extend, oid, pool};
-use crate::pool_map::{ComponentState, Wanted};
+use crate::pool_map::{ComponentState, RankPlace, Wanted};
 use proptest::prelude::*;
 use std::collections::HashMap;
 
@@ -471,4 +471,25 @@ impl Model {
         }
         Ok(())
     }
+}
+
+/// Aim: a rank that is drained while another is down costs an unprotected container nothing, once the other is back.
+#[test]
+fn a_drain_beside_an_outage_is_no_loss() {
+    let place = |rank| RankPlace { rank: Rank(rank), targets: 1, fault_domain: String::new() };
+    let mut map = PoolMap::from_ranks(1, &Vec::from_iter((0..5).map(place))).unwrap();
+    map.lose(&[4], 0).unwrap();
+    map.give_up(&[4]).unwrap();
+    map.change(&[(3, ComponentState::Drain)]).unwrap();
+    let mut frozen = Losses::default();
+    frozen.freeze(&map, CONT, SPREAD, Scope::of_move(&map, DomainKind::Node).unwrap());
+    while map.move_on().unwrap() {}
+    let loses = |map: &PoolMap| {
+        let mut accepted = frozen.clone();
+        accepted.accept(map, CONT);
+        accepted.may_lose_data(map, CONT, Exposure { tolerated: 0, created: 1 }).unwrap()
+    };
+    assert!(loses(&map));
+    map.change(&[(4, ComponentState::Up)]).unwrap();
+    assert!(!loses(&map));
 }
