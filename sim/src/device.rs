@@ -128,6 +128,12 @@ impl Device {
         let at = state.some_block();
         state.unreadable.extend(at);
     }
+
+    /// Makes all blocks readable again.
+    pub fn mend_sectors(&self) {
+        self.state().unreadable.clear();
+    }
+
 }
 
 impl emulated::Disk for Device {

@@ -16,7 +16,7 @@
 
 use super::oclass::{ORDINALS, ObjectClass, Redundancy};
 use super::placement::{Layout, Placer, ShardPlace, Spread};
-use super::pool_map::{DomainKind, PoolMap, Spared, Target};
+use super::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target};
 use crate::types::error::{Der, Error, Result};
 use crate::types::ids::{Epoch, ObjectId, UnitOid};
 use crate::types::planted;
@@ -183,6 +183,16 @@ impl Losses {
     /// Whether a container may have frozen groups.
     pub fn affects(&self, cont: Uuid) -> bool {
         self.containers.contains_key(&cont)
+    }
+
+    /// Whether neither redundancy nor a frozen group waits for a target: it is new, or all its shards have moved.
+    pub fn can_do_without(&self, target: &Target) -> bool {
+        target.spared == Spared::Absent || (target.spared == Spared::All && self.is_empty())
+    }
+
+    /// Whether the move under way has a part that only evens out the pool.
+    pub fn has_optional_move(&self, map: &PoolMap) -> bool {
+        map.gives_new_homes() || map.targets.iter().any(|it| it.state == ComponentState::Up && self.can_do_without(it))
     }
 
     /// Whether a container may have frozen groups although its classes tolerate so many failures.

@@ -7,6 +7,7 @@
 
 use super::service::PoolService;
 use crate::membership::cluster::Cluster;
+use crate::pool_db::extras::{BalancingOrdered, Extra};
 use crate::pool_db::records::{Change, FORMAT_VERSION};
 use daos_common::pool_map::Balancing;
 use daos_common::props::{self, BALANCED_POOL_VERSION, POOL_VERSION, Prop, PropValue, UpgradeStatus, po};
@@ -120,6 +121,7 @@ impl PoolService {
         }
         let mut changes = Vec::from_iter(self.db.state.borrow().raise_format(FORMAT_VERSION));
         changes.push(self.change_of_status(UpgradeStatus::InProgress));
+        changes.push(BalancingOrdered { map_version: map.version }.change()?);
         self.pool_map.publish(cluster, map, self.pool_map.losses(), changes).await
     }
 
@@ -147,6 +149,13 @@ impl PoolService {
         self.db.settled().await?;
         if self.db.map().balancing.is_moving() {
             return Ok(());
+        }
+        if self.db.map().balancing == Balancing::Off && self.db.extra::<BalancingOrdered>()?.is_some() {
+            // It has given way to a rebuild, and a part of its space may still be taken.
+            return match self.db.map().is_filling() {
+                true => Ok(()),
+                false => self.begin_balancing(cluster, Placement::Forced).await,
+            };
         }
         let version = self.db.map().version;
         match upgrade_stores(cluster, self.db.pool, &self.db.ranks()).await {

@@ -6,6 +6,7 @@
 //! | `retired` | [`Retired`] |
 //! | `vacated` | [`Vacated`] |
 //! | `failed_drains` | [`FailedDrains`] |
+//! | `balancing_ordered` | [`BalancingOrdered`] |
 
 use super::db::PoolDb;
 use super::records::{Change, Container};
@@ -103,6 +104,17 @@ pub(crate) struct FailedDrain {
 
 impl Extra for FailedDrains {
     const NAME: &str = "failed_drains";
+}
+
+/// An administrator has ordered balanced placement. The map doesn't say so while that is postponed.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct BalancingOrdered {
+    /// Of the map that last began it.
+    pub(crate) map_version: u32,
+}
+
+impl Extra for BalancingOrdered {
+    const NAME: &str = "balancing_ordered";
 }
 
 impl PoolDb {

@@ -31,6 +31,7 @@ impl MapService {
     /// `NOTLEADER`; `NOSPACE`.
     pub(crate) async fn target_full(&self, cluster: &Rc<Cluster>, request: TargetFullRequest) -> Result<()> {
         let mut map = self.db.map();
+        self.absent.borrow_mut().full_at = Some(cluster.node.runtime.now());
         let gives_away = |it: &Target| it.spared == Spared::None && it.is_moving();
         if request.map_version != map.version || map.leaving || map.stopped || !map.targets.iter().any(gives_away) {
             return Ok(());

@@ -24,7 +24,7 @@ impl MapService {
         let (before, mut scopes) = (map.clone(), HashMap::new());
         let counted = self.without_vacated(&before);
         map.wipe(ids)?;
-        let others = before.targets.iter().filter(|it| it.state.failed() && !ids.contains(&it.id));
+        let others = before.targets.iter().filter(|it| it.state.failed() && it.is_placed() && !ids.contains(&it.id));
         let last_failure = others.map(|it| it.out_version).max();
         for (uuid, cont) in self.db.state.borrow().live_conts() {
             let status = Status::of(cont);

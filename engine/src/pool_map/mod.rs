@@ -2,7 +2,6 @@
 
 pub(crate) mod admin;
 mod conditions;
-mod drains;
 pub mod failed_targets;
 mod full;
 mod future_times;
@@ -11,6 +10,7 @@ mod leases;
 mod lost;
 mod ok_to_stop;
 mod partitions;
+mod planned_moves;
 pub(crate) mod publish;
 pub(crate) mod rebuild;
 pub(crate) mod reintegration;

@@ -251,7 +251,8 @@ impl MapService {
 
     /// Freezes, by the map of before a step, the containers that were left out, and of the others what `scopes` says for their kind.
     fn freeze(&self, map: &PoolMap, losses: &mut Losses, skipped: &BTreeSet<Uuid>, scopes: &HashMap<ContKind, Scope>) {
-        let last_failure = map.targets.iter().filter(|it| it.state.failed()).map(|it| it.out_version).max();
+        let last_failure =
+            map.targets.iter().filter(|it| it.state.failed() && it.is_placed()).map(|it| it.out_version).max();
         for (uuid, cont) in self.db.state.borrow().live_conts() {
             let scope = if skipped.contains(&uuid) { Some(Scope::All) } else { scopes.get(&kind_of(cont)).copied() };
             let Some(scope) = scope else { continue };

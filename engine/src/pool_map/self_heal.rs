@@ -123,11 +123,12 @@ impl MapService {
         let rebuilds = policy & (REBUILD | DELAY_REBUILD) == REBUILD && allowed.is_none_or(|allowed| allowed.rebuild);
         let fenced = if excludes && has_fenced { self.ranks_to_fence(cluster, &map)? } else { BTreeSet::new() };
         self.absent.borrow_mut().leases.fence(fenced, now);
+        self.note_stall(&map, now);
         let (lost, back) = self.exclude_and_reintegrate(cluster, &mut map, &answers, excludes)?;
         self.absent.borrow_mut().is_rebuild_off = !rebuilds;
         self.absent.borrow_mut().note_down(&map, now);
         if !map.leaving && !self.extends_first(&map) {
-            map.change(&self.drain_changes(&map, now))?;
+            self.plan_moves(&mut map, cluster.node.clock.now())?;
         }
         if !map.leaving && !map.stopped {
             map.give_up(&self.to_rebuild(&map, now))?;
@@ -232,8 +233,8 @@ impl MapService {
                 absent.excluded_at = Some(now);
                 lost.push(rank);
             } else if let Some(unready) = answers.unready.get(&rank).filter(|_| !absent.leases.is_fenced(rank)) {
-                let ready =
-                    map.returning(rank).into_iter().filter(|id| !unready.contains(&map.targets[*id as usize].index));
+                let is_ready = |it: &Target| !unready.contains(&it.index) && !self.keeps_out(absent.postponed, it);
+                let ready = map.returning(rank).into_iter().filter(|id| is_ready(&map.targets[*id as usize]));
                 let changes: Vec<_> = ready.map(|id| (id, ComponentState::Up)).collect();
                 if map.change(&changes)? {
                     back.push(rank);

@@ -92,8 +92,11 @@ pub(crate) struct Absent {
     pub(super) is_rebuild_off: bool,
     /// The version of the map that has last postponed their rebuild, because targets were full.
     pub(super) postponed_at: u32,
-    /// Since when a drain and a rebuild together have made no progress.
-    pub(super) drain_stalled_since: Option<Instant>,
+    /// When a target has last said that it is full.
+    pub(super) full_at: Option<Instant>,
+    /// Since when a planned move and a rebuild together have made no progress.
+    pub(super) stalled_since: Option<Instant>,
+    pub(super) postponed: Postponed,
     /// The version of the map by which all targets that are read have last told the widths of their groups.
     pub(super) vacated_at: u32,
     pub(super) widths: Vec<Width>,
@@ -120,6 +123,16 @@ impl Absent {
         let is_overdue = |(_, since): &(&Rank, &Instant)| now.duration_since(**since).as_secs() >= delay_s();
         self.overdue = self.down.iter().filter(is_overdue).map(|(rank, _)| *rank).collect();
     }
+}
+
+/// The planned moves that wait for a rebuild.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Postponed {
+    #[default]
+    None,
+    /// Targets are full, so the rebuild may need those that are being added.
+    AllButGrowth,
+    All,
 }
 
 /// What a target has reported.

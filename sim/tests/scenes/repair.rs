@@ -2,10 +2,13 @@
 
 use crate::Scene;
 use daos_client::{UserMemory, View};
-use daos_common::placement::ShardPlace;
-use daos_common::pool_map::{ComponentState, Wanted};
-use daos_common::{Der, Iod, IodKind, Recx, Result};
+use daos_common::placement::{ObjectLayout, Placer, ShardPlace, Spread};
+use daos_common::pool_map::{Balancing, ComponentState, DomainKind, PoolMap, Wanted};
+use daos_common::{Der, Iod, IodKind, Rank, Recx, Result};
 use daos_datapath::storage::directory::Storage;
+use daos_proto::Message;
+use daos_proto::drpc::Method;
+use daos_proto::mgmt::PoolUpgradeReq;
 use daos_sim::client::Client;
 use daos_sim::enclosure::Tier;
 use daos_sim::world::World;
@@ -380,7 +383,7 @@ impl Scene {
     /// Makes the block of the first shard unreadable that the first two chunks of `data` share.
     async fn break_block(&self, data: &Data) {
         self.world.sleep(SECOND).await;
-        let place = self.place_of(0);
+        let place = self.open(data.object).unwrap().layout().unwrap().shards[0];
         let device = self.world.enclosure(place.rank.0).unwrap().device(place.index as usize);
         let (all, mut one) = (device.image(), device.image());
         one.retain(|_, block| block[..] == data.bytes[CHUNK - 4096..CHUNK]);
@@ -409,21 +412,97 @@ fn unreadable_sectors() {
     });
 }
 
-/// Aim: a drain keeps the only copy of a sector that can't be read, and doesn't hold up the rebuild of another rank for that.
-#[test]
-fn a_drain_waits_for_an_unreadable_sector() {
-    Scene::play_in(on_devices, 3, "S1", async |scene @ Scene { world, .. }| {
-        let still_waits = async |disabled_targets| {
+/// A planned move keeps the only copy of a sector that can't be read, and doesn't hold up the rebuild of another rank for that. It goes on
+/// when the sector is readable again. `preview` does to a map what `order` does to the pool.
+fn move_an_unreadable_sector(preview: impl Fn(&mut PoolMap), order: impl AsyncFn(&Scene)) {
+    const FAILED: u32 = 3;
+    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
+    let world = || World::new(1, 5).unwrap().with_devices(2, &tiers, &mut StdRng::seed_from_u64(1)).unwrap();
+    Scene::play_with_free_ranks(world, 1, 3, "S1", async |scene @ Scene { world, .. }| {
+        let mut after = PoolMap::clone(&scene.client.container.pool().map());
+        preview(&mut after);
+        while after.move_on().unwrap() {}
+        let placer = Placer::of(&after, Spread::new(DomainKind::Node, 8, ObjectLayout::Compact)).unwrap();
+        let source_of = |number| {
+            let object = scene.open(number).unwrap();
+            let [from, to] = [object.layout().unwrap().shards[0], placer.layout(object.oid()).unwrap().shards[0]];
+            (from.rank != to.rank && from.rank.0 != FAILED && to.rank.0 != FAILED).then_some(from)
+        };
+        let data = Data {
+            object: (0..200).find(|it| source_of(*it).is_some()).unwrap(),
+            ..Data::new(1, Some(100), 4 * CHUNK)
+        };
+        scene.store(&data).await.unwrap();
+        scene.break_block(&data).await;
+
+        let still_waits = async |active_targets| {
             world.sleep(120 * SECOND).await;
             let pool = world.query_pool("tank").await.unwrap();
-            assert!(pool.disabled_targets == disabled_targets && !pool.rebuild.unwrap().degraded, "{pool:?}");
+            assert!(pool.active_targets == active_targets && !pool.rebuild.unwrap().degraded, "{pool:?}");
             assert!(pool.problems.iter().any(|it| it.stalls_rebuild), "{pool:?}");
         };
+        order(scene).await;
+        still_waits(8).await;
+        assert!(world.want("tank", FAILED, Wanted::Excluded).await);
+        still_waits(6).await;
+
+        let source = source_of(data.object).unwrap();
+        world.enclosure(source.rank.0).unwrap().device(source.index as usize).mend_sectors();
+        world.sleep(60 * SECOND).await;
+        assert!(!world.is_moving("tank"));
+        scene.client.set_healthy().await.unwrap();
+        world.sleep(10 * SECOND).await;
+        scene.compare(View::Newest, &data).await.unwrap();
+    });
+}
+
+#[test]
+fn a_drain_waits_for_an_unreadable_sector() {
+    move_an_unreadable_sector(
+        |map| assert!(map.change_rank(Rank(1), ComponentState::Drain).unwrap()),
+        async |scene| assert!(scene.world.want("tank", 1, Wanted::Drained).await),
+    );
+}
+
+#[test]
+fn an_extension_waits_for_an_unreadable_sector() {
+    let hosts = (0..5).flat_map(|rank| [1, 2 + rank, 1]);
+    let tree = Vec::from_iter([0, 2, 1, 5].into_iter().chain(hosts).chain(0..5));
+    move_an_unreadable_sector(
+        |map| assert!(map.extend(&tree, 2).unwrap()),
+        async |scene| assert!(scene.world.extend("tank", 4).await),
+    );
+}
+
+/// Aim: a change of placement gives way to a rebuild that it holds up, and ends afterwards.
+#[test]
+fn balancing_gives_way_to_a_rebuild() {
+    Scene::play_in(on_devices, 3, "RP_2G1", async |scene @ Scene { world, client, .. }| {
         scene.break_block(&scene.stored(1, Some(100), 4 * CHUNK).await).await;
-        let rank = scene.place_of(0).rank.0;
-        assert!(world.want("tank", rank, Wanted::Drained).await);
-        still_waits(0).await;
-        assert!(world.want("tank", (rank + 1) % world.engines(), Wanted::Excluded).await);
-        still_waits(2).await;
+        let (pool, other) = (client.container.pool(), scene.place_of(1).rank.0);
+        let request = PoolUpgradeReq {
+            id: pool.uuid().to_string(),
+            svc_ranks: (0..4).collect(),
+            balance: true,
+            ..Default::default()
+        };
+        let beginning = async {
+            while !world.is_moving("tank") {
+                world.sleep(Duration::from_micros(20)).await;
+            }
+        };
+        select(pin!(world.ask(Method::PoolUpgrade, &request.encode_to_vec())), pin!(beginning)).await;
+        world.keep_down(other, true);
+        world.kill(other);
+        assert!(world.want("tank", other, Wanted::Excluded).await);
+        let mut phases = Vec::new();
+        for _ in 0..600 {
+            phases.push(pool.query(&client.context, false, Vec::new()).await.unwrap().map.balancing);
+            world.sleep(SECOND / 4).await;
+        }
+        phases.dedup();
+        assert!(matches!(phases[..], [Balancing::Rebuilding, Balancing::Off, .., Balancing::On(_)]), "{phases:?}");
+        let pool = world.query_pool("tank").await.unwrap();
+        assert!(pool.pool_layout_ver == 6 && !pool.rebuild.unwrap().degraded, "{pool:?}");
     });
 }

@@ -321,11 +321,13 @@ fn is_lasting(source: &Source<'_>, error: &Error) -> bool {
             && source.shard.repairs.is_lasting(&source.suspect(), source.target.runtime.now()))
 }
 
-/// Whether shards only move as planned, and no redundancy waits for them. The source is dropped afterwards, so such a move never gives
-/// up a sector that may be readable again. Nor does a target that is being drained: the pool service lets a rebuild go first.
+/// Whether shards move as planned. The source is dropped afterwards, so such a move never gives up a sector that may be readable again.
+/// If a rebuild waits for it, the pool service lets that go first.
 fn can_wait(source: &Source<'_>) -> bool {
     let Some(map) = source.shard.map.get() else { return false };
-    if source.target.own_state(source.shard) == Some(ComponentState::Drain) {
+    if source.target.own_state(source.shard) == Some(ComponentState::Drain)
+        || source.shard.map.health().losses.has_optional_move(&map)
+    {
         return true;
     }
     let is_alone =
@@ -334,7 +336,7 @@ fn can_wait(source: &Source<'_>) -> bool {
         true => it.state.failed() && it.spared == Spared::None && it.is_moving(),
         false => !it.is_read() && !it.spared.is_all(),
     };
-    (map.moves_unprotected() || map.balancing.is_moving())
+    map.moves_unprotected()
         && !map.targets.iter().any(is_urgent)
         && source.shard.map.health().losses.recovering(&map).next().is_none()
 }
