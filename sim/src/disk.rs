@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
 use std::fs::{File, OpenOptions, read_link};
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -16,6 +17,8 @@ use std::sync::OnceLock;
 /// What memory keeps or loses as one.
 const LINE: usize = 64;
 const PAGE: usize = 4096;
+/// What is read at once.
+const RUN_BYTES: usize = 16 * PAGE;
 
 /// A file that is or was mapped.
 struct Store {
@@ -94,36 +97,39 @@ impl Store {
         }
     }
 
-    /// The offsets of the pages that aren't holes.
-    fn written_pages(&self) -> Vec<usize> {
+    /// Runs of whole pages that aren't holes.
+    fn written_runs(&self) -> Vec<Range<usize>> {
         let seek = |from: usize, what| {
             // SAFETY: an open descriptor.
             usize::try_from(unsafe { libc::lseek(self.file.as_raw_fd(), from as libc::off_t, what) }).ok()
         };
-        let (mut pages, mut end) = (Vec::new(), 0);
+        let (mut runs, mut end) = (Vec::new(), 0);
         while let Some(start) = seek(end, libc::SEEK_DATA) {
             end = seek(start, libc::SEEK_HOLE).expect("a file ends with a hole");
-            pages.extend((start..end.min(self.len) / PAGE * PAGE).step_by(PAGE));
+            let last = end.min(self.len) / PAGE * PAGE;
+            runs.extend((start..last).step_by(RUN_BYTES).map(|first| first..last.min(first + RUN_BYTES)));
         }
-        pages
+        runs
     }
 
     fn lose_power(&mut self, random: &mut StdRng) -> Result<()> {
         self.flushed.clear();
-        let mut page = [0; PAGE];
-        for offset in self.written_pages() {
-            self.file.read_exact_at(&mut page, offset as u64)?;
-            let safe = self.safe_page(offset);
-            if page == *safe {
-                continue;
-            }
-            for (line, safe) in page.chunks_exact_mut(LINE).zip(safe.chunks_exact_mut(LINE)) {
-                if line != safe && random.random_bool(0.5) {
-                    line.copy_from_slice(safe);
+        let mut buffer = vec![0; RUN_BYTES];
+        for run in self.written_runs() {
+            self.file.read_exact_at(&mut buffer[..run.len()], run.start as u64)?;
+            for (offset, page) in run.step_by(PAGE).zip(buffer.chunks_exact_mut(PAGE)) {
+                if page == self.safe.get(&offset).map_or(&[0; PAGE], |safe| &**safe) {
+                    continue;
                 }
+                let safe = self.safe_page(offset);
+                for (line, safe) in page.chunks_exact_mut(LINE).zip(safe.chunks_exact_mut(LINE)) {
+                    if line != safe && random.random_bool(0.5) {
+                        line.copy_from_slice(safe);
+                    }
+                }
+                safe.copy_from_slice(page);
+                self.file.write_all_at(page, offset as u64)?;
             }
-            *safe = page;
-            self.file.write_all_at(&page, offset as u64)?;
         }
         Ok(())
     }

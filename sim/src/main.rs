@@ -2,6 +2,7 @@
 //! cost.
 
 use clap::{Parser, Subcommand};
+use daos_alloc as _;
 use daos_common::{Der, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
