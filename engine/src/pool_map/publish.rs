@@ -63,6 +63,11 @@ impl MapService {
         cluster.node.clock.time().ok_or_else(daos_datapath::runtime::clock::not_set)?;
         let (old_map, old_losses) = (self.db.map(), self.losses());
         super::invariants::assert_successor(&old_map, &map);
+        if old_map.gives_new_homes() && !map.gives_new_homes() {
+            // The move has made them the homes of shards that they never had. If it was taken back, they may have discarded their own for it.
+            let away = map.targets.iter_mut().filter(|it| !it.state.in_service() && !it.is_blank());
+            away.for_each(|it| it.whole_until = 0);
+        }
         losses.retain(|cont| self.db.state.borrow().conts.get(&cont).is_some_and(|cont| !cont.destroying));
         losses.recover_where_safe(&map);
         if losses.begins_recovery(&map, (&old_losses, &old_map)) {

@@ -193,15 +193,10 @@ impl MapService {
         if moves && !map.leaving {
             self.freeze(&map, &mut losses, skipped, &self.scopes_of_move(&map));
         }
-        let has_new_homes = moves && !map.leaving && map.gives_new_homes();
+
         match moves {
             true => map.move_on().map(drop)?,
             false => map.next_version()?,
-        }
-        if has_new_homes {
-            // The move has made them the homes of shards that they never had.
-            let away = map.targets.iter_mut().filter(|it| !it.state.in_service() && !it.is_blank());
-            away.for_each(|it| it.whole_until = 0);
         }
         if !recovered.is_empty() {
             // Reclaim drops the shards where they were frozen; containers that were left out are tried again.

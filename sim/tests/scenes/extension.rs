@@ -1,30 +1,59 @@
 //! Ranks that are out while their pool grows.
 
 use crate::Scene;
-use crate::lost::settle;
+use crate::lost::{settle, stop};
 use daos_client::Object;
-use daos_common::pool_map::Wanted;
+use daos_common::pool_map::{ComponentState, Wanted};
 use daos_failpoints::FailPoint;
 use daos_sim::world::World;
 use std::sync::Arc;
 use std::time::Duration;
 
+const OBJECTS: u64 = 60;
+const DKEYS: u8 = 30;
+const AWAY: u32 = 5;
+
+async fn write_objects(scene: &Scene) -> Vec<Arc<Object>> {
+    let objects: Vec<_> = (0..OBJECTS).map(|number| scene.open(number).expect("an object")).collect();
+    for number in 0..OBJECTS {
+        for dkey in 0..DKEYS {
+            scene.write(number, &[dkey], 1).await;
+        }
+    }
+    objects
+}
+
+/// Lets others pass the fail point until [`AWAY`] stands there.
+async fn await_partial_shard(world: &World) {
+    for tries in 0.. {
+        assert!(tries < 200_000, "the rank gets no shard");
+        match daos_failpoints::come() {
+            Some(come) if come.here.0 == AWAY => break,
+            Some(_) => {
+                // It has to be gone before the next one waits there.
+                daos_failpoints::go_on();
+                world.sleep(Duration::from_micros(1)).await;
+                daos_failpoints::stop_at(FailPoint::PartWritten, 0);
+            }
+            None => world.sleep(Duration::from_micros(50)).await,
+        }
+    }
+}
+
+async fn verify(scene: &Scene, objects: Vec<Arc<Object>>) {
+    for object in objects {
+        assert_eq!(object.verify(&scene.client.context, 0).await.expect("equal replicas").akeys, 4 * u64::from(DKEYS));
+    }
+}
+
 /// An extension gives an excluded rank shards that it never had, and the rank is killed when it has a part of one. It is reintegrated
 /// after the extension, or beside it.
 fn interrupt_a_new_home(awaits_extension: bool) {
-    const OBJECTS: u64 = 60;
-    const DKEYS: u8 = 30;
-    const AWAY: u32 = 5;
     // Only shards of wide objects move between old ranks.
     let world = || World::new(1, 7).expect("a world");
     Scene::play_with_free_ranks(world, 1, 1, "RP_4G3", async |scene| {
         let world = &scene.world;
-        let objects: Vec<_> = (0..OBJECTS).map(|number| scene.open(number).expect("an object")).collect();
-        for number in 0..OBJECTS {
-            for dkey in 0..DKEYS {
-                scene.write(number, &[dkey], 1).await;
-            }
-        }
+        let objects = write_objects(scene).await;
         let shards_there = || {
             let of = |object: &Arc<Object>| {
                 let shards = object.layout().expect("a layout").shards.clone();
@@ -45,30 +74,13 @@ fn interrupt_a_new_home(awaits_extension: bool) {
         daos_failpoints::take_small_steps(true);
         daos_failpoints::stop_at(FailPoint::PartWritten, 0);
         assert!(world.want("tank", AWAY, Wanted::In).await);
-        for tries in 0.. {
-            assert!(tries < 200_000, "the rank gets no shard");
-            match daos_failpoints::come() {
-                Some(come) if come.here.0 == AWAY => break,
-                Some(_) => {
-                    // It has to be gone before the next one waits there.
-                    daos_failpoints::go_on();
-                    world.sleep(Duration::from_micros(1)).await;
-                    daos_failpoints::stop_at(FailPoint::PartWritten, 0);
-                }
-                None => world.sleep(Duration::from_micros(50)).await,
-            }
-        }
+        await_partial_shard(world).await;
         world.sleep(Duration::from_secs(1)).await;
         world.kill(AWAY);
         daos_failpoints::go_on();
         settle(scene, 7).await;
         assert!(shards_there().iter().any(|shard| !at_first.contains(shard)), "it is the new home of none");
-        for object in objects {
-            assert_eq!(
-                object.verify(&scene.client.context, 0).await.expect("equal replicas").akeys,
-                4 * u64::from(DKEYS)
-            );
-        }
+        verify(scene, objects).await;
     });
 }
 
@@ -82,4 +94,35 @@ fn a_partial_shard_is_completed_after_an_extension() {
 #[test]
 fn a_partial_shard_is_completed_during_an_extension() {
     interrupt_a_new_home(false);
+}
+
+/// Aim: nor when the new rank dies, and the extension is taken back.
+#[test]
+fn a_partial_shard_is_completed_without_the_extension() {
+    const NEW: u32 = 6;
+    Scene::play_with_free_ranks(
+        || World::new(1, 7).expect("a world"),
+        1,
+        1,
+        "RP_4G1",
+        async |scene| {
+            let world = &scene.world;
+            let objects = write_objects(scene).await;
+            world.sleep(Duration::from_secs(30)).await;
+            stop(scene, AWAY, 1).await;
+            assert!(world.extend("tank", NEW).await);
+            world.sleep(Duration::from_secs(5)).await;
+            daos_failpoints::take_small_steps(true);
+            daos_failpoints::stop_at(FailPoint::PartWritten, 0);
+            world.keep_down(AWAY, false);
+            await_partial_shard(world).await;
+            world.keep_down(NEW, true);
+            world.kill(NEW);
+            scene.until(2, ComponentState::DownOut).await;
+            world.kill(AWAY);
+            daos_failpoints::go_on();
+            settle(scene, 6).await;
+            verify(scene, objects).await;
+        },
+    );
 }
