@@ -1,6 +1,7 @@
 //! The management service loses replicas, their disks and their files.
 
 use super::Scene;
+use daos_common::pool_map::Wanted;
 use daos_server::system::member::MemberState;
 use daos_server::system::replica::files::{Files, LOG, SNAPSHOT};
 use daos_sim::world::{MANAGEMENT_REPLICAS, World};
@@ -97,5 +98,21 @@ fn a_damaged_replica_elects_nobody() {
             until(world, "it is refilled", || service.is_complete() && has_pool(world, damaged, label)).await;
             assert_eq!(std::fs::read(path.with_added_extension("damaged")).unwrap(), bytes);
         }
+    });
+}
+
+/// Aim: a client finds a pool service that has left all ranks that it knew, while the management service is down.
+#[test]
+fn a_pool_finds_its_service_alone() {
+    Scene::play(4, 1, "RP_2G1", async |scene @ Scene { world, client, .. }| {
+        let first = world.leader("tank").unwrap();
+        assert!(world.want("tank", first, Wanted::Drained).await);
+        until(world, "the service has moved", || world.leader("tank").is_some_and(|rank| rank != first)).await;
+        scene.pass_s(20).await;
+        world.keep_down(first, true);
+        world.kill(first);
+        (0..MANAGEMENT_REPLICAS).for_each(|replica| world.management.kill(replica));
+        let pool = client.container.pool().query(&client.context, false, Vec::new()).await.unwrap();
+        assert_ne!(pool.leader.0, first);
     });
 }
