@@ -47,6 +47,17 @@ def missing(text):
     return [wanted for wanted in WANTED if not any(part in text for part in wanted.split("|"))]
 
 
+def check_grouping(browser):
+    """A cause has one row with its remedy, in which the effects of its effects stand too."""
+    chain = [("host_down", ""), ("rank_down", "host_down: x"), ("targets_out", "rank_down: x")]
+    common = {"severity": "warning", "subject": "x", "age_s": 1, "detail": "<b>"}
+    conditions = [{**common, "kind": kind, "cause": cause, "remedy": f"mend {kind}"} for kind, cause in chain]
+    script = "showHealth(arguments[0]); return [...by('conditions').rows].map(row => [...row.cells].map(it => it.textContent))"
+    request = {"script": script, "args": [{"status": "warning", "conditions": conditions}]}
+    _, *rows = browser.ask("POST", f"{browser.session}/execute/sync", request)
+    assert [row[3:] for row in rows] == [["<b>", "rank_down: x; targets_out: x", "mend host_down"]], rows
+
+
 def main(url, folder=None):
     with tempfile.TemporaryDirectory() as home:
         driver = subprocess.Popen(["chromedriver", "--port=0"], stdout=subprocess.PIPE, text=True)
@@ -63,6 +74,7 @@ def main(url, folder=None):
                 time.sleep(50)
                 Path(folder, "page.png").write_bytes(browser.picture(1000, 660))
                 Path(folder, "phone.png").write_bytes(browser.picture(500, 800))
+            check_grouping(browser)
             browser.ask("DELETE", browser.session)
         finally:
             driver.kill()
