@@ -9,8 +9,6 @@ use daos_client::{Array, Object, View};
 use daos_common::head::Seed;
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::ObjectClass;
-use daos_common::placement::Placer;
-use daos_common::pool_map::DomainKind;
 use daos_common::{Der, ObjectId, Result};
 use futures_util::future::try_join_all;
 use futures_util::lock::Mutex;
@@ -148,11 +146,13 @@ impl Load<'_> {
         for client in pools.into_values() {
             let map = client.container.pool().query(&client.context, false, Vec::new()).await?.map;
             let mut left = BTreeSet::from_iter(map.targets.iter().filter(|it| it.state.in_service()).map(|it| it.id));
-            let (placer, mut objects) = (Placer::new(&map, DomainKind::Node)?, Vec::new());
+            let mut objects = Vec::new();
             for lo in 1000.. {
                 let oid = ObjectId { lo, hi: 0 }.with_class(0, ObjectClass::from_name("RP_2G1")?.id());
-                if placer.layout(oid)?.shards.iter().filter(|shard| left.remove(&shard.target)).count() > 0 {
-                    objects.push(Object::open(&client.container, oid, OPEN_RW)?);
+                let object = Object::open(&client.container, oid, OPEN_RW)?;
+                assert!(object.layout()?.version >= map.version, "the query has brought the map");
+                if object.layout()?.shards.iter().filter(|shard| left.remove(&shard.target)).count() > 0 {
+                    objects.push(object);
                 } else if left.is_empty() {
                     break;
                 }
