@@ -237,8 +237,12 @@ def pool_grows_while_extended(site, row):
 def unequal_hosts_fill(site, row):
     site.shapes = {number: Shape(targets=2 << number % 3, disks=0) for number in range(12)}
     # Chunks are scaled down with the targets. With only some dozen shards on each, chance decides when the first is full.
-    site.start(hosts=12, pool="--scm-size 512MiB", container="--chunk-size 256KiB --properties ec_cell_sz:64KiB")
+    options = "--chunk-size 256KiB --properties ec_cell_sz:64KiB"
+    site.start(hosts=12, pool="--scm-size 512MiB", container=options)
     site.load.kill()
+    # Comparing all shards takes minutes, so the container that is checked in the end gets only the last files.
+    run(f"daos container create tank ballast --type POSIX {options}")
+    assert site.files("fill", "fill", 650, "ballast") == {}
     assert list(site.files("fill", "fill", 9999).values()) == [errno.ENOSPC]
     tier = site.pool()["tier_stats"][0]
     used = 1 - tier["free"] / tier["total"]
