@@ -9,7 +9,8 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-const DEVICE_BYTES: u64 = 512 << 20;
+/// Enough for three targets of the two largest pools in the life of a site.
+const DEVICE_BYTES: u64 = 640 << 20;
 
 /// The content of a device, by offset. Blocks of zeros are left out.
 pub type Image = BTreeMap<u64, Arc<[u8]>>;
@@ -133,7 +134,6 @@ impl Device {
     pub fn mend_sectors(&self) {
         self.state().unreadable.clear();
     }
-
 }
 
 impl emulated::Disk for Device {
