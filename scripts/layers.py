@@ -40,7 +40,7 @@ LAYERS = {
         "file_locks refusal place quota shards stream pool rebuild lost"
     ),
     "fabric/src": (
-        "random timers wake launched buffer wire message types transport ofi state rpc rpc::batching "
+        "random spin timers wake launched buffer wire message types transport ofi state rpc rpc::batching "
         "rpc::send rpc::incoming rpc::deliver rpc::rma rpc::liveness rpc::receive rpc::progress endpoint "
         "runtime memory bench"
     ),

@@ -31,6 +31,7 @@ mod ofi;
 mod random;
 mod rpc;
 mod runtime;
+mod spin;
 mod state;
 mod timers;
 mod transport;

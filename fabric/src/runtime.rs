@@ -2,16 +2,7 @@
 //!
 //! # Progress
 //! A turn runs ready tasks, polls the endpoint and the pollers, and fires timers. When a turn finds nothing to do, the
-//! runtime spins for a window, then sleeps in `epoll_wait`. Waking from sleep costs 20 to 35 us on a virtual machine, a
-//! fruitless spin costs its length. While it spins it offers the core to others with `sched_yield`, because a peer may share
-//! it: after each turn if somebody took it lately, else seldom, because an offer takes as long as a look at the
-//! endpoint. The window is measured ([`SpinWindow`]): it grows when a sleep turns out to have been short, shrinks when
-//! spinning finds nothing, so that a busy runtime spins and an idle one does not.
-//!
-//! From a deep sleep, or on a busy host, waking takes far longer. Two that talk to each other must not both stay asleep for that:
-//! each would find the other slow, because it has to be woken. So who waits for an answer, or for a transfer, spins through its peer's
-//! waking, as long as nobody else wants its core; so does who waits for a device. That takes up to 2 ms: with a limit of 0.2 ms, on a host that
-//! is slower than that to wake a core, client and engine both sleep for every message.
+//! runtime spins for a while ([`crate::spin`]), then sleeps in `epoll_wait`.
 //!
 //! # Threads
 //! Nothing here is `Send`, and nothing is bound to the thread: no thread-locals, no thread ids. An owner that makes
@@ -21,6 +12,7 @@
 
 use crate::endpoint::Endpoint;
 use crate::launched::Launched;
+use crate::spin::SpinWindow;
 use crate::timers::{Timers, earlier};
 use crate::types::Poller;
 use crate::wake::{RemoteWaker, WakeTarget};
@@ -37,12 +29,6 @@ use std::time::{Duration, Instant};
 
 /// Tasks run in one turn at most, before the endpoint is polled again.
 const TASKS_PER_TURN: usize = 64;
-/// Turns that bring nothing between two offers of the core that nobody wants.
-const TURNS_PER_YIELD: u32 = 16;
-/// An offer of the core that takes longer has been accepted.
-const YIELD_ALONE: Duration = Duration::from_micros(5);
-/// Offers in a row that nobody takes before the core counts as ours: the scheduler passes some over.
-const OFFERS_REFUSED: u32 = 4;
 /// The first sleep while something without a descriptor must be polled; each that brings nothing doubles the next.
 const POLLED_SLEEP_FIRST: Duration = Duration::from_micros(20);
 /// The longest such sleep.
@@ -379,72 +365,6 @@ fn watch(epoll: &OwnedFd, fd: RawFd) -> Result<()> {
     Ok(())
 }
 
-/// How long to spin before sleeping, by what spinning and sleeping have brought lately.
-#[derive(Clone, Copy)]
-struct SpinWindow {
-    window: Duration,
-    /// When the spin of the current idle time began.
-    since: Option<Instant>,
-    /// Turns since the core was offered to others.
-    turns: u32,
-    /// Offers in a row that nobody took.
-    refused: u32,
-}
-
-impl SpinWindow {
-    /// As long as waking a sleeper costs: no spin that is shorter pays.
-    const SHORTEST: Duration = Duration::from_micros(20);
-    /// Beyond this a sleep costs little in comparison, where waking is quick.
-    const LONG: Duration = Duration::from_micros(200);
-    /// Longer than waking takes where it is slow.
-    const LONGEST: Duration = Duration::from_millis(2);
-
-    fn new() -> SpinWindow {
-        SpinWindow { window: SpinWindow::LONG, since: None, turns: 0, refused: 0 }
-    }
-
-    fn busy(&mut self) {
-        self.since = None;
-    }
-
-    /// A turn brought nothing; whether to spin on.
-    fn idle(&mut self, now: Instant, awaits_answer: bool) -> bool {
-        let limit = if awaits_answer { self.limit() } else { SpinWindow::LONG };
-        now < *self.since.get_or_insert(now) + self.window.min(limit)
-    }
-
-    /// A core that others want doesn't fall asleep, and is not to be kept from them.
-    fn limit(&self) -> Duration {
-        if self.refused < OFFERS_REFUSED { SpinWindow::LONG } else { SpinWindow::LONGEST }
-    }
-
-    /// Whether it is time to offer the core to others.
-    fn offers_core(&mut self) -> bool {
-        self.turns += 1;
-        let is_time = self.refused < OFFERS_REFUSED || self.turns >= TURNS_PER_YIELD;
-        if is_time {
-            self.turns = 0;
-        }
-        is_time
-    }
-
-    /// An offer `took` so long.
-    fn offered(&mut self, took: Duration) {
-        self.refused = if took > YIELD_ALONE { 0 } else { self.refused.saturating_add(1) };
-    }
-
-    /// A sleep of `length` ended, because of `something` or its time limit.
-    fn slept(&mut self, something: bool, length: Duration) {
-        self.window = match something && length < self.limit() {
-            // Spinning longer would have spared it, or most of it was waking up.
-            true => (self.window * 2).min(self.limit()),
-            false => (self.window.min(self.limit()) / 2).max(SpinWindow::SHORTEST),
-        };
-        // What woke us is worth a turn before the next sleep, not a spin.
-        self.since = None;
-    }
-}
-
 /// A timer's future.
 struct Sleep {
     inner: Rc<Inner>,
@@ -475,56 +395,5 @@ impl Drop for Sleep {
         if let Some(key) = self.key {
             self.inner.timers.borrow_mut().cancel(key);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const US: Duration = Duration::from_micros(1);
-
-    /// That of a runtime which was idle, on a core of its own.
-    fn alone() -> SpinWindow {
-        SpinWindow { window: SpinWindow::SHORTEST, refused: OFFERS_REFUSED, ..SpinWindow::new() }
-    }
-
-    /// Waits for a message that comes `after` the last one; how much later it is seen, where waking takes `waking`.
-    fn delay(spin: &mut SpinWindow, awaits_answer: bool, after: Duration, waking: Duration) -> Duration {
-        let start = Instant::now();
-        spin.busy();
-        if spin.idle(start, awaits_answer) && spin.idle(start + after, awaits_answer) {
-            return Duration::ZERO;
-        }
-        let spun = (0..).map(|micros| micros * US).find(|spun| !spin.idle(start + *spun, awaits_answer)).unwrap();
-        spin.slept(true, after - spun + waking);
-        waking
-    }
-
-    /// Aim: a client and a server that were idle are both awake after a few calls, also where waking is slow.
-    #[test]
-    fn two_that_talk_get_awake() {
-        for waking in [30 * US, 300 * US, 800 * US] {
-            let [mut client, mut server] = [alone(); 2];
-            let (work, mut of_client, mut of_server) = (25 * US, waking, waking);
-            for _ in 0..10 {
-                of_server = delay(&mut server, false, of_client + work, waking);
-                of_client = delay(&mut client, true, of_server + work, waking);
-            }
-            assert_eq!((of_client, of_server), (Duration::ZERO, Duration::ZERO), "waking takes {waking:?}");
-        }
-    }
-
-    /// Aim: nobody spins long who awaits no answer, or whose core is wanted, and nobody at all where messages are seldom.
-    #[test]
-    fn spinning_has_limits() {
-        let mut spin = alone();
-        assert!((0..10).all(|_| !delay(&mut spin, false, 300 * US, 30 * US).is_zero()));
-        assert!(delay(&mut spin, true, 300 * US, 30 * US).is_zero());
-        spin.offered(10 * YIELD_ALONE);
-        assert!((0..10).all(|_| !delay(&mut spin, true, 300 * US, 30 * US).is_zero()));
-        let mut spin = SpinWindow { window: SpinWindow::LONGEST, ..alone() };
-        assert!((0..10).all(|_| !delay(&mut spin, true, 5000 * US, 30 * US).is_zero()));
-        assert_eq!(spin.window, SpinWindow::SHORTEST);
     }
 }
