@@ -254,7 +254,7 @@ impl Runtime {
         let keep_spinning = spin.idle(now, is_due);
         if keep_spinning && spin.offers_core() {
             std::thread::yield_now();
-            spin.offered(now.elapsed());
+            spin.offered(now, now.elapsed());
         }
         inner.spin.set(spin);
         if keep_spinning {

@@ -8,6 +8,9 @@
 //!
 //! From a deep sleep, waking takes up to 2 ms. Client and engine would then both sleep for every message, since each finds the other
 //! slow. So a thread that waits for an answer, a transfer or a device spins that long, if nobody else wants its core.
+//!
+//! A computing process that is offered the core keeps it for its whole time slice. The thread that has yielded is still runnable, so a
+//! message doesn't wake it, and it can't preempt. Beside such processes, spinning is therefore suspended ([`Suspension`]).
 
 use std::time::{Duration, Instant};
 
@@ -28,6 +31,40 @@ pub(crate) struct SpinWindow {
     turns: u32,
     /// Offers in a row that nobody took.
     refused: u32,
+    suspension: Suspension,
+}
+
+/// Exponential backoff from spinning, while offers of the core cost whole time slices.
+#[derive(Clone, Copy, Default)]
+struct Suspension {
+    until: Option<Instant>,
+    /// Of the next one. Zero at first: an idle host has a long interruption now and then, too.
+    length: Duration,
+    /// Offers since one has cost a time slice.
+    quick_offers: u32,
+}
+
+impl Suspension {
+    /// About the shortest time slice of Linux.
+    const TIME_SLICE: Duration = Duration::from_micros(700);
+    const SHORTEST: Duration = Duration::from_millis(16);
+    /// Finding out whether the host is still busy costs a few time slices after each.
+    const LONGEST: Duration = Duration::from_secs(1);
+    const GROWTH: u32 = 4;
+    /// So many quick offers in a row show that no process is computing on this core.
+    const QUICK_OFFERS: u32 = 32;
+
+    fn note_offer(&mut self, began: Instant, took: Duration) {
+        if took < Suspension::TIME_SLICE {
+            self.quick_offers = self.quick_offers.saturating_add(1);
+            return;
+        }
+        if std::mem::take(&mut self.quick_offers) >= Suspension::QUICK_OFFERS {
+            self.length = Duration::ZERO;
+        }
+        self.until = Some(began + took + self.length);
+        self.length = (self.length * Suspension::GROWTH).clamp(Suspension::SHORTEST, Suspension::LONGEST);
+    }
 }
 
 impl SpinWindow {
@@ -39,7 +76,7 @@ impl SpinWindow {
     const LONGEST: Duration = Duration::from_millis(2);
 
     pub(crate) fn new() -> SpinWindow {
-        SpinWindow { window: SpinWindow::LONG, since: None, turns: 0, refused: 0 }
+        SpinWindow { window: SpinWindow::LONG, since: None, turns: 0, refused: 0, suspension: Suspension::default() }
     }
 
     pub(crate) fn busy(&mut self) {
@@ -48,6 +85,9 @@ impl SpinWindow {
 
     /// A turn brought nothing; whether to spin on.
     pub(crate) fn idle(&mut self, now: Instant, awaits_answer: bool) -> bool {
+        if Some(now) < self.suspension.until {
+            return false;
+        }
         let limit = if awaits_answer { self.limit() } else { SpinWindow::LONG };
         now < *self.since.get_or_insert(now) + self.window.min(limit)
     }
@@ -68,7 +108,8 @@ impl SpinWindow {
     }
 
     /// An offer `took` so long.
-    pub(crate) fn offered(&mut self, took: Duration) {
+    pub(crate) fn offered(&mut self, began: Instant, took: Duration) {
+        self.suspension.note_offer(began, took);
         self.refused = if took > YIELD_ALONE { 0 } else { self.refused.saturating_add(1) };
     }
 
@@ -127,10 +168,36 @@ mod tests {
         let mut spin = alone();
         assert!((0..10).all(|_| !delay(&mut spin, false, 300 * US, 30 * US).is_zero()));
         assert!(delay(&mut spin, true, 300 * US, 30 * US).is_zero());
-        spin.offered(10 * YIELD_ALONE);
+        spin.offered(Instant::now(), 10 * YIELD_ALONE);
         assert!((0..10).all(|_| !delay(&mut spin, true, 300 * US, 30 * US).is_zero()));
         let mut spin = SpinWindow { window: SpinWindow::LONGEST, ..alone() };
         assert!((0..10).all(|_| !delay(&mut spin, true, 5000 * US, 30 * US).is_zero()));
         assert_eq!(spin.window, SpinWindow::SHORTEST);
+    }
+
+    /// Waits for so many answers that take 100 us each; how many of the waits began with a spin.
+    fn spins(spin: &mut SpinWindow, now: &mut Instant, answers: u32, offer_takes: impl Fn(u32) -> Duration) -> u32 {
+        let mut spins = 0;
+        for _ in 0..answers {
+            spin.busy();
+            if spin.idle(*now, true) {
+                spin.offered(*now, offer_takes(spins));
+                *now += offer_takes(spins);
+                spins += 1;
+            }
+            *now += 100 * US;
+        }
+        spins
+    }
+
+    /// Aim: computing processes get few time slices from a runtime, which spins again when they end, and despite rare interruptions.
+    #[test]
+    fn no_spinning_beside_computing_processes() {
+        let mut spin = SpinWindow::new();
+        let mut now = Instant::now();
+        let slice_every = |period: u32| move |offer: u32| if offer.is_multiple_of(period) { 3000 * US } else { US };
+        assert_eq!(spins(&mut spin, &mut now, 100_000, slice_every(500)), 100_000);
+        assert!(spins(&mut spin, &mut now, 100_000, slice_every(3)) < 50);
+        assert!(spins(&mut spin, &mut now, 100_000, |_| US) >= 90_000);
     }
 }
