@@ -88,6 +88,7 @@ pub(super) async fn exchange(
     if context.lacks_preconditions.get() && presumes {
         return Err(has_to_read());
     }
+    container.note_commit();
     let (mut retry, mut is_first) = (Retry::patient(context), true);
     loop {
         let map_version = renew(container, &mut work.layouts)?;

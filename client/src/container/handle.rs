@@ -29,9 +29,12 @@ use daos_wire::pool::{
 use daos_wire::quota::UsageReply;
 use daos_wire::tx::TxTarget;
 use std::rc::Rc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
+
+/// Reads after a change for which the other replicas may not know its outcome, and would have to ask the leader.
+const LEADER_READS: u8 = 16;
 
 /// An open container.
 pub struct Container {
@@ -69,6 +72,8 @@ pub struct Container {
     /// Newest epoch at which a change through this handle is known to stand.
     seen: AtomicU64,
     changes: AtomicU64,
+    /// Small reads of files that still go to the leader, after a change.
+    leader_reads: AtomicU8,
     /// Targets whose clocks may be ahead ([`crate::commit::read_only`]).
     pub(crate) ahead: Shared<Vec<TxTarget>>,
     /// [`crate::container::oid::reserved_targets`] when it was opened.
@@ -193,6 +198,7 @@ impl Container {
             placer: Shared::new(None),
             seen: AtomicU64::new(0),
             changes: AtomicU64::new(0),
+            leader_reads: AtomicU8::new(0),
             ahead: Shared::new(Vec::new()),
             reserved_targets: oid::reserved_targets(),
             owned_at,
@@ -454,6 +460,16 @@ impl Container {
     pub(crate) fn see_epoch(&self, epoch: Epoch) {
         self.seen.fetch_max(epoch, Ordering::AcqRel);
         self.changes.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Notes that a leader is about to get a commit.
+    pub(crate) fn note_commit(&self) {
+        self.leader_reads.store(LEADER_READS, Ordering::Relaxed);
+    }
+
+    /// Counts a small read of a file; whether it closely follows a commit of this handle.
+    pub(crate) fn take_leader_read(&self) -> bool {
+        self.leader_reads.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 
     /// How many epochs were noted: where clocks differ, a change need not have the newest.

@@ -2,8 +2,8 @@
 //!
 //! An [`Object`] caches its layout for one version of the pool map; a request that a target answers with STALE makes
 //! the pool fetch its map, and the object is placed anew. What is read of a replicated object comes from the first replica
-//! that answers with sound data. Small reads begin with the leader, which knows of outcomes first; large ones with any, so that
-//! all share the load. Changes of one are transactions ([`crate::commit::send`]), and so they are of an erasure-coded one
+//! that answers with sound data. Reads begin with any replica, so that all share the load, unless [`Object::is_read_anywhere`] prefers
+//! the leader, which knows of outcomes first. Changes of one are transactions ([`crate::commit::send`]), and so they are of an erasure-coded one
 //! ([`crate::commit::parity`]), whose arrays are read from several shards ([`crate::read::ec`]).
 
 use super::file::Parts;
@@ -104,6 +104,8 @@ impl Whom {
 pub(crate) struct ShardRequest<'a> {
     /// Whether the target may write to the caller's memory.
     pub(crate) writes_back: bool,
+    /// It begins with a shard that is picked by client and dkey, instead of the leader.
+    pub(crate) is_balanced: bool,
     pub(crate) route: Route,
     pub(crate) opcode: Opcode,
     pub(crate) flags: u64,
@@ -128,6 +130,7 @@ impl ShardRequest<'_> {
             epoch,
             payload: &[],
             writes_back: false,
+            is_balanced: false,
             of_parity,
             has_substitute,
             operation: None,
@@ -203,6 +206,11 @@ impl Object {
     /// Whether its class is an erasure code.
     pub fn is_erasure_coded(&self) -> bool {
         self.codec().is_some()
+    }
+
+    /// Whether the next small read may begin with any shard. That is so for replicated files, unless this client has just committed.
+    pub(crate) fn is_read_anywhere(&self) -> bool {
+        self.oid.file().type_byte() == TYPE_BYTE_ARRAY && !self.is_erasure_coded() && !self.container.take_leader_read()
     }
 
     /// Whether only its parity shards know all of its records.
@@ -311,7 +319,7 @@ impl Object {
         let mut is_first = true;
         // The same each time: who has sent damaged data is asked to look at it.
         let from = match request.route {
-            Route::Dkey(hash) if request.writes_back => hash::mix(hash, context.slots().session()) as usize,
+            Route::Dkey(hash) if request.is_balanced => hash::mix(hash, context.slots().session()) as usize,
             _ => self.container.leading_shard(&self.current_layout()),
         };
         loop {

@@ -179,7 +179,8 @@ impl Object {
             true => view.begin_first_read(self, route, scopes)?,
             false => view.begin_read(context, self, route, scopes).await?,
         };
-        let question = Question { whom, flags, dkey, iods, rooms };
+        let is_balanced = !inline || (!matches!(view, View::In(_)) && self.is_read_anywhere());
+        let question = Question { whom, is_balanced, flags, dkey, iods, rooms };
         let mut damaged = 0;
         loop {
             let reply = self.ask_fetch(context, &question, &reading, target, inline, damaged > 0).await;
@@ -257,7 +258,11 @@ impl Object {
             Ok(DataPath::Bulk(exposed.borrow_mut().insert(open).descriptors()))
         };
         let (flags, epoch) = (question.flags | reading.flags, reading.epoch);
-        let request = ShardRequest { writes_back: !inline, ..question.whom.request(Opcode::ObjFetch, flags, epoch) };
+        let request = ShardRequest {
+            writes_back: !inline,
+            is_balanced: question.is_balanced,
+            ..question.whom.request(Opcode::ObjFetch, flags, epoch)
+        };
         let encode = |header: ObjHeader| {
             let &Question { dkey, iods, rooms, .. } = question;
             encode(&ObjFetchOf { header: &header, dkey, iods, data: &open()?, rooms, verify })
@@ -273,6 +278,8 @@ impl Object {
 /// What a fetch asks for.
 struct Question<'a> {
     whom: Whom,
+    /// [`ShardRequest::is_balanced`].
+    is_balanced: bool,
     flags: u64,
     dkey: &'a [u8],
     iods: &'a [Iod],
