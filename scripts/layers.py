@@ -44,6 +44,7 @@ LAYERS = {
         "rpc::send rpc::incoming rpc::deliver rpc::rma rpc::liveness rpc::receive rpc::progress endpoint "
         "runtime memory bench"
     ),
+    "engine/wal/src": "media stats superblock data log replay checkpoint keeper",
     "engine/blob/src": (
         "command emulated health ioctl smart table format label spdk memory medium header shared discard ring "
         "blob device copy"

@@ -22,6 +22,8 @@ const PART_BYTES_MAX: u64 = 1 << 30;
 #[derive(Clone)]
 pub struct Blob {
     inner: Rc<Inner>,
+    /// Writes are refused while the device is marked faulty.
+    heeds_fault_mark: bool,
 }
 
 struct Inner {
@@ -36,7 +38,7 @@ impl Blob {
     pub(crate) fn new(shared: Arc<Shared>, extents: Arc<Extents>, ring: &Ring) -> Blob {
         let bytes = crate::table::clusters_of(&extents.runs) * shared.superblock.cluster_bytes;
         let file = ring.register(&shared);
-        Blob { inner: Rc::new(Inner { ring: ring.clone(), shared, extents, file, bytes }) }
+        Blob { inner: Rc::new(Inner { ring: ring.clone(), shared, extents, file, bytes }), heeds_fault_mark: true }
     }
 
     /// See [`crate::Device::mark_rolled_back`].
@@ -126,6 +128,17 @@ impl Blob {
         self.inner.shared.health.offline().is_some()
     }
 
+    /// Whether its device is neither offline nor marked faulty.
+    pub fn is_writable(&self) -> bool {
+        !self.is_offline() && !self.inner.shared.health.is_faulty()
+    }
+
+    /// A handle for writes that were accepted while it [was writable](Blob::is_writable). Like those under way, they go on if the device
+    /// is marked faulty meanwhile.
+    pub fn for_accepted_writes(&self) -> Blob {
+        Blob { heeds_fault_mark: false, ..self.clone() }
+    }
+
     /// Counts a stored chunk that was read whole and is not what was written.
     pub fn note_damaged(&self) {
         self.inner.shared.health.damaged();
@@ -148,6 +161,7 @@ impl Blob {
         data: Buffer,
     ) -> impl Future<Output = Result<()>> + 'static + use<> {
         let inner = Rc::clone(&self.inner);
+        let heeds_fault_mark = self.heeds_fault_mark;
         let action = match action {
             Action::WriteBehind if inner.shared.is_mapped.load(Ordering::Relaxed) => Action::Write,
             other => other,
@@ -156,7 +170,7 @@ impl Blob {
             let mut data = data;
             data.pad();
             inner.check(offset, data.len() as u64)?;
-            if inner.shared.health.is_faulty() {
+            if heeds_fault_mark && inner.shared.health.is_faulty() {
                 return Err(inner.error(Der::NVME_IO, FAULTY.to_owned()));
             }
             if !offset.is_multiple_of(BLOCK) {

@@ -360,6 +360,8 @@ fn health() {
     assert_eq!(code(device.create_blob(id(1, 1), MIB)), Some(Der::NVME_IO));
     let (buffer, range) = run(&ring, blob.read(0, 4096)).unwrap();
     assert!(buffer[range] == filled(&ring, 4096, 7)[..]);
+    assert!(!blob.is_writable());
+    run(&ring, blob.for_accepted_writes().write(0, filled(&ring, 4096, 9))).unwrap();
     device.set_faulty(false);
     run(&ring, blob.write(0, filled(&ring, 4096, 8))).unwrap();
 

@@ -43,6 +43,7 @@ mod superblock;
 #[cfg(test)]
 mod tests;
 
+pub use data::Deferred;
 pub use keeper::Keeper;
 pub use log::{Admission, Log, log_bytes};
 pub use media::{Devices, Media};

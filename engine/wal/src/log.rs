@@ -17,14 +17,14 @@
 //! A group is written when somebody waits for one of its records, or after [`LINGER`]. So records that nobody waits for, such as the
 //! outcome of a transaction, share the flush of the next update instead of delaying it.
 
-use crate::data::{DataWrite, DataWrites};
-use crate::media::Devices;
+use crate::data::{DataWrite, DataWrites, Deferred, GroupData};
+use crate::media::{Devices, Durable, put_copy};
 use crate::stats::{Stats, Work};
 use crate::word;
 use crate::{BLOCK, Media, set_word};
 use daos_common::{Der, Error, Result};
 use daos_vos::Wal;
-use futures_util::future::{join, select};
+use futures_util::future::{join, join_all, select};
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::ops::Range;
@@ -164,13 +164,15 @@ impl State {
             || (self.is_data_wanted && self.data.is_pinned())
     }
 
-    /// Closes the group that is gathered: its position, its bytes, and whether it lists data.
-    fn close_group(&mut self, generation: u64) -> (u64, Vec<u8>, bool) {
+    /// Closes the group that is gathered: its position and its bytes.
+    fn close_group(&mut self, generation: u64) -> (u64, Vec<u8>) {
         let next = std::mem::take(&mut self.spare);
         let mut group = std::mem::replace(&mut self.gathered, next);
         self.gathered.clear();
         self.gathered.resize(HEADER, 0);
-        let has_data = self.records > 0 && self.data.list_in(&mut group);
+        if self.records > 0 {
+            self.data.list_in(&mut group);
+        }
         group.resize(whole_blocks(group.len()) as usize, 0);
         let body_sum = xxh3_64(&group[HEADER..]);
         let records = std::mem::take(&mut self.records);
@@ -182,7 +184,7 @@ impl State {
         set_word(&mut group, HEADER - 8, self.previous);
         let position = self.head;
         self.head += group.len() as u64;
-        (position, group, has_data)
+        (position, group)
     }
 }
 
@@ -281,7 +283,7 @@ impl Log {
 
     /// Writes the group that is gathered, and makes the data that it lists durable with it.
     pub(crate) async fn write_group<M: Media>(&self, devices: &Devices<M>) -> Result<()> {
-        let (position, mut group, has_data) = self.state.borrow_mut().close_group(self.generation);
+        let (position, mut group) = self.state.borrow_mut().close_group(self.generation);
         let (appended, log, end) = (self.appended(), &devices.log, position + group.len() as u64);
         self.assert_next(position, &group);
         let began = Instant::now();
@@ -292,17 +294,7 @@ impl Log {
             group.resize((until - position) as usize, 0);
             self.state.borrow_mut().prefilled = until;
         }
-        match devices.data.as_ref().filter(|_| has_data) {
-            None => self.put(log, position, &group, true).await?,
-            Some(data) if log.is_beside(data) => {
-                self.put(log, position, &group, false).await?;
-                log.flush().await?;
-            }
-            Some(data) => {
-                let (written, flushed) = join(self.put(log, position, &group, true), data.flush()).await;
-                written.and(flushed)?;
-            }
-        }
+        self.put_with_data(devices, position, &group).await?;
         let mut state = self.state.borrow_mut();
         self.stats.borrow_mut().group =
             Work { count: appended - state.durable, bytes: end - position, took: began.elapsed() };
@@ -328,13 +320,38 @@ impl Log {
         assert_eq!(word(group, 32), state.appended - state.durable, "a group has all records since the last one");
     }
 
-    /// Writes a group, which may wrap around the end of the ring.
-    async fn put(&self, media: &impl Media, position: u64, group: &[u8], is_durable: bool) -> Result<()> {
-        let put = async |at: u64, bytes: &[u8]| {
-            let mut buffer = media.buffer(bytes.len());
-            buffer.copy_from_slice(bytes);
-            if is_durable { media.write(at, buffer).await } else { media.write_behind(at, buffer).await }
+    /// Makes a group and the data that it lists durable.
+    async fn put_with_data<M: Media>(&self, devices: &Devices<M>, position: u64, group: &[u8]) -> Result<()> {
+        let GroupData { deferred, needs_flush } = self.state.borrow().data.of_group();
+        let log = &devices.log;
+        if deferred.is_empty() && !needs_flush {
+            return self.put(log, position, group, Durable::AtCompletion).await;
+        }
+        let data = devices.data.as_ref().ok_or_else(|| Der::IO.err("data was written, but there is no data tier"))?;
+        let data = &data.for_accepted_writes();
+        // Without FUA each durable write is a flush. So one flush serves all, where that is needed anyway.
+        let of_data = if needs_flush { Durable::AtFlush } else { Durable::AtCompletion };
+        // To the end, also after an error: nobody may get the space while the device writes to it.
+        let put_deferred = async {
+            let writes = deferred.iter().map(|write| put_copy(data, write.offset, &write.bytes, of_data));
+            join_all(writes).await.into_iter().collect::<Result<()>>()
         };
+        if needs_flush && log.is_beside(data) {
+            let (stored, logged) = join(put_deferred, self.put(log, position, group, Durable::AtFlush)).await;
+            stored.and(logged)?;
+            return log.flush().await;
+        }
+        let store_data = async {
+            put_deferred.await?;
+            if needs_flush { data.flush().await } else { Ok(()) }
+        };
+        let (stored, logged) = join(store_data, self.put(log, position, group, Durable::AtCompletion)).await;
+        stored.and(logged)
+    }
+
+    /// Writes a group, which may wrap around the end of the ring.
+    async fn put(&self, media: &impl Media, position: u64, group: &[u8], durable: Durable) -> Result<()> {
+        let put = |at, bytes| put_copy(media, at, bytes, durable);
         let at = position % self.bytes;
         match group.split_at(group.len().min((self.bytes - at) as usize)) {
             (front, []) => put(at, front).await,
@@ -345,16 +362,27 @@ impl Log {
         }
     }
 
-    /// Writes to reserved space of the store's data tier. It is durable with the next record that is appended.
+    /// Writes to reserved space of the store's data tier. It is durable with the next record that is appended. Until then,
+    /// reads need [`Log::deferred_data`], and a write to any of its blocks withdraws all of it.
     ///
     /// # Errors
     /// `IO`; what the device says.
     pub async fn write_data<M: Media>(&self, data: &M, offset: u64, bytes: M::Buffer) -> Result<()> {
         let write = DataWrite::of(offset, &bytes);
         self.release_data(&[write.range()]).await?;
+        // A deferred write that fails ends the log, and reads with it.
+        if data.is_writable() && self.state.borrow().data.can_defer(bytes.len()) {
+            self.state.borrow_mut().data.defer(write, &bytes);
+            return Ok(());
+        }
         data.write_behind(offset, bytes).await?;
         let is_listed = self.state.borrow_mut().data.add(write);
         if is_listed { Ok(()) } else { data.flush().await }
+    }
+
+    /// What a read of this range of the data tier may not find on the device, if it begins now.
+    pub fn deferred_data(&self, range: Range<u64>) -> Vec<Deferred> {
+        self.state.borrow().data.deferred_in(range)
     }
 
     /// Waits until no replay would verify these ranges of the data tier, so that they can be overwritten or discarded.

@@ -26,6 +26,16 @@ pub trait Media: Clone + 'static {
         false
     }
 
+    /// `false` if it is known to refuse writes.
+    fn is_writable(&self) -> bool {
+        true
+    }
+
+    /// As [`Blob::for_accepted_writes`].
+    fn for_accepted_writes(&self) -> Self {
+        self.clone()
+    }
+
     /// Its size.
     fn bytes(&self) -> u64;
 
@@ -65,11 +75,36 @@ pub trait Media: Clone + 'static {
     }
 }
 
+/// When a write is durable.
+#[derive(Clone, Copy)]
+pub(crate) enum Durable {
+    AtCompletion,
+    AtFlush,
+}
+
+/// Writes a copy of some bytes.
+pub(crate) async fn put_copy(media: &impl Media, offset: u64, bytes: &[u8], durable: Durable) -> Result<()> {
+    let mut buffer = media.buffer(bytes.len());
+    buffer.copy_from_slice(bytes);
+    match durable {
+        Durable::AtCompletion => media.write(offset, buffer).await,
+        Durable::AtFlush => media.write_behind(offset, buffer).await,
+    }
+}
+
 impl Media for Blob {
     type Buffer = Buffer;
 
     fn is_rolled_back(&self) -> bool {
         Blob::is_rolled_back(self)
+    }
+
+    fn is_writable(&self) -> bool {
+        Blob::is_writable(self)
+    }
+
+    fn for_accepted_writes(&self) -> Blob {
+        Blob::for_accepted_writes(self)
     }
 
     fn bytes(&self) -> u64 {

@@ -189,7 +189,8 @@ impl Arrival<'_> {
         match update.places().first().copied() {
             Some(place @ Place::Arena { .. }) => update.bytes_mut(place).iter_mut().take(1).for_each(|byte| *byte ^= 1),
             Some(Place::Blob { offset, len }) => {
-                let (mut buffer, range) = self.store.read_data(offset, transfer::length(len.min(4096))?).await?;
+                let (mut buffer, range) =
+                    self.store.read_data(offset, transfer::length(len.min(transfer::BLOB_STEP_BYTES))?).await?;
                 buffer[range.start] ^= 1;
                 self.store.write_data(offset, buffer).await?;
             }

@@ -20,7 +20,7 @@ use futures_util::stream::FuturesUnordered;
 
 const DIRECT_MIN_BYTES: u64 = 16 * 1024;
 const GATHER_MAX_BYTES: u64 = 256 * 1024;
-const BLOB_STEP_BYTES: u64 = 4 << 20;
+pub(super) const BLOB_STEP_BYTES: u64 = 4 << 20;
 const PARALLEL: usize = 8;
 
 /// A piece of the data tier: where it stands in the peer's memory, and in the target's pool shard.

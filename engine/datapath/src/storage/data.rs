@@ -31,15 +31,28 @@ impl Store {
     /// What the device says; `DF_INVAL`.
     pub async fn read_data(&self, offset: u64, len: usize) -> Result<(Buffer, Range<usize>)> {
         match self.vos.fragments(offset..offset + len as u64)? {
-            None => self.data_tier()?.read(offset, len).await,
+            None => self.read_contiguous(offset, len).await,
             Some(fragments) => Ok((Box::pin(self.gather(fragments, len)).await?, 0..len)),
         }
+    }
+
+    /// Reads the blob, with the writes that the WAL has deferred.
+    async fn read_contiguous(&self, offset: u64, len: usize) -> Result<(Buffer, Range<usize>)> {
+        // Before the read: they may complete, and be forgotten, while it is under way.
+        let deferred =
+            self.kept.as_ref().map_or_else(Vec::new, |kept| kept.log.deferred_data(offset..offset + len as u64));
+        if let Some(bytes) = deferred.iter().find_map(|write| write.get(offset, len)) {
+            return Ok((self.buffer_of(bytes)?, 0..len));
+        }
+        let (mut buffer, range) = self.data_tier()?.read(offset, len).await?;
+        deferred.iter().for_each(|write| write.overlay(offset, &mut buffer[range.clone()]));
+        Ok((buffer, range))
     }
 
     async fn gather(&self, fragments: Vec<BlobFragment>, len: usize) -> Result<Buffer> {
         let blob = self.data_tier()?;
         let read = async |fragment: BlobFragment| {
-            blob.read(fragment.offset, fragment.len as usize).await.map(|read| (fragment, read))
+            self.read_contiguous(fragment.offset, fragment.len as usize).await.map(|read| (fragment, read))
         };
         let (mut whole, mut reads) = (blob.buffer(len), stream::iter(fragments).map(read).buffer_unordered(DEPTH));
         while let Some((fragment, (buffer, range))) = reads.try_next().await? {

@@ -3,6 +3,7 @@
 //! `JOURNAL_CRASHES` sets how many, `SEED` replays a run.
 
 use super::*;
+use crate::Media;
 use daos_common::{Der, Result};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -98,14 +99,22 @@ impl Life {
         machine.lose_power(&mut self.rng)
     }
 
-    /// Writes or removes one value, as the engine does: room, space, data, commit.
+    /// Writes or removes a value, or now and then more of them than a group defers.
     fn put(&mut self) {
-        let key = self.rng.random_range(0..KEYS);
+        if self.rng.random_bool(0.05) {
+            return (0..6).for_each(|_| self.put_of_size(BLOCK));
+        }
         let size = match self.rng.random_range(0..10) {
             0 => 0,
             1..4 => self.rng.random_range(THRESHOLD..12_000),
             _ => self.rng.random_range(1..=THRESHOLD),
         };
+        self.put_of_size(size);
+    }
+
+    /// As the engine does it: room, space, data, commit.
+    fn put_of_size(&mut self, size: u64) {
+        let key = self.rng.random_range(0..KEYS);
         let value: Vec<u8> = (0..size).map(|_| self.rng.random()).collect();
         let keeper = self.keeper.clone();
         let admitted = self.wait_for(keeper.admit(size)).unwrap();
@@ -122,6 +131,7 @@ impl Life {
                     bytes.resize(bytes.len().next_multiple_of(BLOCK as usize), 0);
                     let data = self.ranges.data.clone();
                     self.wait_for(keeper.log().write_data(&data, offset, bytes)).unwrap();
+                    self.check_readable(offset, &value);
                 }
                 place => update.bytes_mut(place).copy_from_slice(&value),
             }
@@ -140,6 +150,19 @@ impl Life {
             self.model.insert(key, value);
         }
         self.states.push((self.keeper.appended(), self.model.clone()));
+    }
+
+    /// Checks that a read which begins before a value, or within it, finds its bytes.
+    fn check_readable(&mut self, offset: u64, value: &[u8]) {
+        let start = offset.saturating_sub(BLOCK);
+        let end = (offset + value.len() as u64).next_multiple_of(BLOCK);
+        let mut read = at_once(self.ranges.data.read(start, (end - start) as usize)).unwrap();
+        let skip = self.rng.random_range(0..value.len());
+        for write in self.keeper.log().deferred_data(start..end) {
+            write.overlay(start, &mut read);
+            assert!(write.get(offset + skip as u64, value.len() - skip).is_none_or(|bytes| *bytes == value[skip..]));
+        }
+        assert!(read[(offset - start) as usize..].starts_with(value));
     }
 
     /// Makes a container, or destroys one and frees what it held.
