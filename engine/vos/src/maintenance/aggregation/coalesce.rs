@@ -1,8 +1,8 @@
 //! Coalescing: which runs of adjacent visible pieces are worth a [rewrite](super::rewrite) as one extent.
 //!
 //! Arrays are looked at in aligned windows. A run is rewritten when the gain, weighted as below, reaches its length. So a window at rest
-//! has at most 16 extents in a run and a twelfth of dead space, and a small overwrite causes at most about 64 KiB plus 28 times its length
-//! to be copied.
+//! has at most a twelfth of dead space, and 16 extents in a run, or 64 where most of it is from one write and the arena isn't short. A small
+//! overwrite causes at most about 64 KiB plus 28 times its length to be copied.
 
 use crate::index::data::Data;
 use crate::index::evtree::Array;
@@ -27,6 +27,9 @@ const EVICTED_MIN_BYTES: u64 = 512;
 const PER_DEAD_BYTE: u64 = 12;
 const PER_MOVED_BYTE: u64 = 16;
 const PER_BLOB_EXTENT: u64 = 64 << 10;
+/// In place of [`PER_BLOB_EXTENT`] in a run that is only being overwritten here and there. It is likely to be cut up again, whereas one that
+/// was written in small pieces is copied once.
+const PER_OVERWRITE_EXTENT: u64 = 16 << 10;
 const PER_ARENA_EXTENT: u64 = 64 * PER_DEAD_BYTE;
 
 /// What a pass may do with the data tier.
@@ -113,6 +116,10 @@ impl Policy {
         let saved_extents = extents.len() as u64 - 1;
         let gain = match tier {
             Tier::Blob if self == Policy::Evict && in_arena >= EVICTED_MIN_BYTES => bytes,
+            // Dead space and extents are two measures of the same overwrites, so they don't add up.
+            Tier::Blob if self != Policy::Evict && is_mostly_one_write(run) => {
+                (saved_extents * PER_OVERWRITE_EXTENT).saturating_sub(dead * PER_DEAD_BYTE) + in_arena * PER_MOVED_BYTE
+            }
             Tier::Blob => saved_extents * PER_BLOB_EXTENT + in_arena * PER_MOVED_BYTE,
             // Copying is cheap there, as long as every piece at least doubles.
             Tier::Arena if run.iter().all(|piece| piece.place().len() * 2 <= bytes) => bytes,
@@ -120,6 +127,13 @@ impl Policy {
         };
         (gain + dead * PER_DEAD_BYTE >= bytes).then_some(tier)
     }
+}
+
+/// Whether the oldest write of a run still has more than half of its records.
+fn is_mostly_one_write(run: &[Piece]) -> bool {
+    let oldest = run.iter().map(|piece| piece.extent.version).min();
+    let left = run.iter().filter(|piece| Some(piece.extent.version) == oldest).map(|piece| piece.hi - piece.lo);
+    left.sum::<u64>() > (run[run.len() - 1].hi - run[0].lo) / 2
 }
 
 /// Divides the space that extents take within a window among their visible pieces.
