@@ -14,10 +14,11 @@
 //! | 16 | | checksums of the chunks in order |
 //!
 //! What a checksum covers is in `daos_common::checksum`. The store keeps them and never makes one, except when aggregation
-//! cuts or rewrites extents.
+//! cuts or rewrites extents. It joins those of a [small file](small_file).
 //!
 //! Cost in the arena: nothing for a value, and 8 bytes for an extent, with a checksum of at most 4 bytes.
 
+use super::small_file;
 use crate::media::address::Addr;
 use crate::media::arena::format::UNIT;
 use crate::media::bytes::{Mem, damaged, set_word, word};
@@ -214,13 +215,26 @@ impl<'a> Given<'a> {
         self.store_next(tx, chunk_count(records.start, records.end, chunk), chunk)
     }
 
+    /// As [`Given::store_extent`], of the first bytes of a [small file](small_file).
+    ///
+    /// # Errors
+    /// `NOSPACE`.
+    pub(crate) fn store_small_file(&mut self, tx: &mut Tx<'_>, bytes: u64) -> Result<SumsRef> {
+        let chunk = self.scheme.chunk_records(1);
+        let sums = self.take(chunk_count(0, bytes, chunk))?;
+        match small_file::joined_checksum(self.scheme, sums, bytes as usize) {
+            Some(joined) => Ok(SumsRef::from_inline(self.scheme.kind as u8, joined)),
+            None => store(tx, self.scheme.kind, chunk, sums),
+        }
+    }
+
     fn store_next(&mut self, tx: &mut Tx<'_>, count: u64, chunk_records: u64) -> Result<SumsRef> {
-        let kind = self.scheme.kind;
-        let bytes = usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(kind.bytes());
-        let few = || Der::INVAL.err("fewer checksums than the data has");
-        let (sums, rest) = self.rest.split_at_checked(bytes).ok_or_else(few)?;
-        self.rest = rest;
-        store(tx, kind, chunk_records, sums)
+        store(tx, self.scheme.kind, chunk_records, self.take(count)?)
+    }
+
+    fn take(&mut self, count: u64) -> Result<&'a [u8]> {
+        let bytes = usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(self.scheme.kind.bytes());
+        self.rest.split_off(..bytes).ok_or_else(|| Der::INVAL.err("fewer checksums than the data has"))
     }
 }
 

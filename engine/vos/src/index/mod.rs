@@ -17,5 +17,6 @@ pub(crate) mod meter;
 pub(crate) mod object;
 pub(crate) mod packed;
 pub(crate) mod root;
+pub(crate) mod small_file;
 pub(crate) mod sweep;
 pub(crate) mod visibility;

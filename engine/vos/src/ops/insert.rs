@@ -13,6 +13,7 @@ use crate::index::history::{History, Revision};
 use crate::index::keys::{Lookup, check_key, probe};
 use crate::index::object::{Object, is_directory};
 use crate::index::packed::Packed;
+use crate::index::small_file;
 use crate::media::address::Addr;
 use crate::media::bytes::Mem;
 use crate::media::tx::Tx;
@@ -210,8 +211,15 @@ impl Insertion<'_> {
             let place = self.next_place();
             let hi = lo + place.len() / record_bytes;
             assert!(hi <= end && place.len().is_multiple_of(record_bytes), "a place has whole records of one extent");
-            let sums =
-                self.sums.as_mut().map_or(Ok(SumsRef::NONE), |given| given.store_extent(tx, lo..hi, record_bytes))?;
+            let sums = match &mut self.sums {
+                None => SumsRef::NONE,
+                Some(given)
+                    if record_bytes == 1 && small_file::may_be_whole(self.name.oid, self.name.dkey, &(lo..hi)) =>
+                {
+                    given.store_small_file(tx, hi)?
+                }
+                Some(given) => given.store_extent(tx, lo..hi, record_bytes)?,
+            };
             let data = Data::publish(tx, place)?;
             array.put(tx, Extent { lo, hi, version, data, sums, record_bytes })?;
             lo = hi;

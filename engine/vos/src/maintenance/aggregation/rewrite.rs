@@ -9,10 +9,12 @@
 use super::cut::Cut;
 use crate::index::akey::Values;
 use crate::index::checksums::{self, Row, SumsRef};
+use crate::index::chunks::Chunk;
 use crate::index::container::ContState;
 use crate::index::data::{Data, Value};
 use crate::index::evtree::{Array, Extent};
 use crate::index::history::Revision;
+use crate::index::small_file;
 use crate::index::visibility::Piece;
 use crate::maintenance::walk::AtAkey;
 use crate::media::run::{Room, Run, Tier};
@@ -27,7 +29,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
 
-/// Bytes of a checksum chunk if no source tells: each was within one.
+/// Bytes of a checksum chunk if no source tells, since each was within one. Data that was written in blocks stays readable in blocks.
 const CHUNK_BYTES: u64 = 32 << 10;
 
 /// What became of the rewrites of a pass.
@@ -103,8 +105,17 @@ impl Rewrite {
             }
         })?;
         let (reads, record_bytes) = (blob_ranges(&sources), sources.iods[0].size);
-        if chunk_records == u64::MAX {
-            chunk_records = (CHUNK_BYTES / record_bytes.max(1)).max(1);
+        let is_small_file = record_bytes == 1
+            && small_file::may_be_whole(plan.path.oid, &plan.path.dkey, &(recx.idx..recx.idx + recx.nr));
+        if is_small_file && chunk_records == Tier::Blob.unit() {
+            chunk_records = CHUNK_BYTES;
+        } else if chunk_records == u64::MAX {
+            // The first may be the joined checksum of a file that was small.
+            let is_block = |chunk: &Chunk| chunk.stored.len() <= Tier::Blob.unit() || chunk.recx.idx == 0;
+            let keeps_blocks =
+                plan.tier == Tier::Blob && !is_small_file && sources.iods[0].checks.chunks.iter().all(is_block);
+            let chunk_bytes = if keeps_blocks { Tier::Blob.unit() } else { CHUNK_BYTES };
+            chunk_records = (chunk_bytes / record_bytes.max(1)).max(1);
         }
         // Only what gives back as much of the data tier as it takes may use the reserve.
         let bytes = recx.nr * record_bytes;
