@@ -68,6 +68,7 @@ pub(crate) fn default(info: &Info) -> Option<String> {
         po::SCRUB_MODE => "lazy, or the system's pool_scrub_mode".into(),
         po::SCRUB_THRESH => "0, or the system's pool_scrub_thresh".into(),
         co::REDUN_FAC | co::EC_CELL_SZ => "the pool's".into(),
+        co::CSUM_CHUNK_SIZE => "4KiB with a data tier, else 32KiB".into(),
         co::OBJECT_LAYOUT => "compact".into(),
         co::QUOTA_BYTES => "0".into(),
         _ => props::print_value(info, &props::default_value(info)).replace(".0 ", "").replace(' ', ""),

@@ -1,20 +1,21 @@
 //! Containers: create, find, properties, object numbers.
 
 use super::handles::visible;
-use super::quota;
+use super::{defaults, quota};
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
 use crate::pool_db::records::{Change, ContHandle, Container};
 use crate::pool_map::unclean::Status;
 use daos_common::acl::perm;
+use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::label::{ContName, check_label};
-use daos_common::placement::ObjectLayout;
+use daos_common::placement::{ObjectLayout, Placer};
 use daos_common::pool_map::{Target, Wanted};
 use daos_common::props::{CONTAINER, Prop, PropValue, co};
 use daos_common::props::{POOL_VERSION, po};
 
-use daos_common::{Der, Result, acl, flags};
+use daos_common::{Der, Result, acl, flags, oclass};
 use daos_wire::pool::{
     ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContQueryReply,
     ContQueryRequest, ContSetPropRequest,
@@ -63,6 +64,7 @@ impl ContService {
             rolling_back: None,
         };
         self.fit_to_pool(&mut cont)?;
+        self.choose_sizes(&mut cont, &request.props)?;
         self.db.change(vec![Change::Cont(request.cont, Some(cont))])
     }
 
@@ -80,6 +82,29 @@ impl ContService {
                      lower rd_fac, or extend the pool",
                     cont.factor()
                 )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the [`defaults`] that depend on the pool, where nothing was `asked` for.
+    fn choose_sizes(&self, cont: &mut Container, asked: &[Prop]) -> Result<()> {
+        let factor = cont.factor();
+        let file_class = Placer::of(&self.db.map(), cont.spread()).and_then(|placer| {
+            oclass::choose_within(
+                TYPE_BYTE_ARRAY,
+                0,
+                &placer.present_surroundings(factor, 0),
+                placer.widest_group(factor),
+            )
+        });
+        let chosen = [
+            (co::CSUM_CHUNK_SIZE, self.db.extra()?.and_then(|size| defaults::checksum_chunk_bytes(&cont.props, size))),
+            (co::EC_CELL_SZ, file_class.ok().and_then(|class| defaults::cell_bytes(&cont.props, class))),
+        ];
+        for (number, bytes) in chosen {
+            if let Some(bytes) = bytes.filter(|_| daos_common::props::get(asked, number).is_none()) {
+                daos_common::props::merge(&mut cont.props, &[Prop { number, value: PropValue::Number(bytes) }]);
             }
         }
         Ok(())

@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 mod claim_table;
 mod claims;
+mod defaults;
 mod destroy;
 pub(crate) mod filter;
 pub(crate) mod handles;

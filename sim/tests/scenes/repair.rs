@@ -21,7 +21,7 @@ use std::os::unix::fs::FileExt;
 use std::pin::pin;
 use std::time::Duration;
 
-/// Bytes that one checksum covers.
+/// Bytes that one checksum covers in memory, and a multiple of those on devices.
 const CHUNK: usize = 32 << 10;
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -380,7 +380,7 @@ pub fn on_devices() -> World {
 }
 
 impl Scene {
-    /// Makes the block of the first shard unreadable that the first two chunks of `data` share.
+    /// Makes the block of the first shard unreadable that the chunks on both sides of record [`CHUNK`] share.
     async fn break_block(&self, data: &Data) {
         self.world.sleep(SECOND).await;
         let place = self.open(data.object).unwrap().layout().unwrap().shards[0];
@@ -400,7 +400,7 @@ fn unreadable_sectors() {
     Scene::play_in(on_devices, 1, "RP_2G1", async |scene| {
         let data = scene.stored(1, Some(100), 4 * CHUNK).await;
         scene.break_block(&data).await;
-        scene.compare(View::Newest, &data.part(0, 10)).await.unwrap();
+        scene.compare(View::Newest, &data.part(CHUNK - 200, 10)).await.unwrap();
         scene.world.sleep(10 * SECOND).await;
         scene.check_all_shards().await.unwrap();
 

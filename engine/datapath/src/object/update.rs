@@ -149,7 +149,8 @@ async fn write_once(
         arrival.damage(&mut reserved).await?;
     }
     let in_arena = reserved.places().iter().map(|place| if let Place::Arena { len, .. } = place { *len } else { 0 });
-    let _room = store.admit(in_arena.sum()).await?;
+    let checksum_bytes = request.sums.as_ref().map_or(0, |sums| sums.bytes.len() as u64);
+    let _room = store.admit(in_arena.sum::<u64>() + checksum_bytes).await?;
     // Again: a transaction may have come while the data did. From here to the commit nothing else runs.
     session.until_free(target, dkey).await?;
     // So may a pool map, whose rebuild has copied the shard without this update.
