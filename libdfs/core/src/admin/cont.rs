@@ -2,7 +2,7 @@
 
 use crate::errno::{Errno, Result};
 use crate::layout::ids::prop;
-use crate::layout::superblock::{Attributes, DEFAULT_CHUNK_BYTES};
+use crate::layout::superblock::Attributes;
 use crate::layout::{classes, entry, superblock};
 use crate::mount::dfs;
 use crate::mount::dfs::{Dfs, Ids, Moment, new_inode};
@@ -33,6 +33,7 @@ pub fn create(pool: PoolRef, mut props: PropList, wanted: &Attributes) -> Result
 fn fill(pool: PoolRef, uuid: Uuid, attributes: &Attributes) -> Result<Container> {
     let cont = Container::open(pool, &uuid.to_string(), flags::OPEN_RW as u32)?;
     let dir_hint = classes::check_defaults(cont.as_ref(), attributes)?;
+    let attributes = &classes::with_chunk_size(cont.as_ref(), attributes)?;
     let root_of =
         |number: u64| generate_oid(cont.as_ref(), ObjectId { lo: 0, hi: number }, 0, attributes.dir_class, dir_hint);
     let (super_oid, root_oid) = (root_of(0)?, root_of(1)?);
@@ -52,7 +53,7 @@ fn fill(pool: PoolRef, uuid: Uuid, attributes: &Attributes) -> Result<Container>
     Ok(cont)
 }
 
-/// Fills what the caller left open.
+/// Fills what the caller left open, but for the chunk size.
 ///
 /// # Errors
 /// EINVAL: hints that are too long.
@@ -71,9 +72,6 @@ pub(crate) fn complete(wanted: &Attributes) -> Result<Attributes> {
         return Errno::err(libc::EINVAL);
     }
     attributes.mode &= superblock::MODE_BALANCED;
-    if attributes.chunk_bytes == 0 {
-        attributes.chunk_bytes = DEFAULT_CHUNK_BYTES;
-    }
     Ok(attributes)
 }
 

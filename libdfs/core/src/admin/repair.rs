@@ -22,8 +22,12 @@ use daos_common::ObjectId;
 /// EINVAL: no POSIX container, or attributes that don't fit; EIO: the container doesn't know its superblock's object; EPERM.
 pub fn write_superblock(cont: ContRef, wanted: &Attributes) -> Result<()> {
     let (object, root) = super_object(cont)?;
-    let attributes = cont::complete(wanted)?;
+    let mut attributes = cont::complete(wanted)?;
     classes::check_defaults(cont, &attributes)?;
+    // Not whole stripes, as for a new container: the checker can tell that a file's chunks are larger than this, but not smaller.
+    if attributes.chunk_bytes == 0 {
+        attributes.chunk_bytes = superblock::DEFAULT_CHUNK_BYTES;
+    }
     in_container(cont, TxMode::ReadWrite, |tx| {
         superblock::replace(&object, tx, &attributes)?;
         link_root(&object, tx, root).map(drop)

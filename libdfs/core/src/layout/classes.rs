@@ -4,10 +4,11 @@
 
 use super::hints;
 use super::ids::{TYPE_DIRECTORY, TYPE_FILE, prop};
-use super::superblock::Attributes;
+use super::superblock::{Attributes, DEFAULT_CHUNK_BYTES};
 use crate::errno::Result;
 use daos_api::{ContRef, PropList, generate_stored_oid};
-use daos_common::oclass::ObjectClass;
+use daos_common::oclass::{ObjectClass, Redundancy};
+use daos_common::props::co;
 use daos_common::{Der, ObjectId};
 
 /// Checks that a class stores data, and tolerates as many failures as a redundancy factor says. 0 passes.
@@ -68,4 +69,27 @@ pub(crate) fn check_defaults(cont: ContRef, attributes: &Attributes) -> Result<u
         generate_stored_oid(cont, ObjectId::default(), kind, 0, hint).map_err(|error| error.at("hints"))?;
     }
     Ok(dir_hint)
+}
+
+/// Gives [checked](check_defaults) attributes a chunk size if they have none: the default, rounded up to whole stripes of the files'
+/// class. A shorter chunk would leave data shards unused, and take as much parity.
+///
+/// # Errors
+/// What a query of the container gives.
+pub(crate) fn with_chunk_size(cont: ContRef, attributes: &Attributes) -> Result<Attributes> {
+    if attributes.chunk_bytes != 0 {
+        return Ok(attributes.clone());
+    }
+    let mut props = PropList::query(&[prop::REDUN_FAC, co::EC_CELL_SZ]);
+    cont.query(&mut props)?;
+    let file_hint = match &attributes.hints[..] {
+        "" => 0,
+        text => hints::parse(text, props.number(prop::REDUN_FAC).unwrap_or(0))?.1,
+    };
+    let file = generate_stored_oid(cont, ObjectId::default(), TYPE_FILE, attributes.file_class, file_hint)?;
+    let stripe_bytes = match (ObjectClass::from_id(file.class())?.redundancy(), props.number(co::EC_CELL_SZ)) {
+        (Redundancy::Erasure { data, .. }, Some(cell_bytes @ 1..)) => u64::from(data) * cell_bytes,
+        _ => 1,
+    };
+    Ok(Attributes { chunk_bytes: DEFAULT_CHUNK_BYTES.next_multiple_of(stripe_bytes), ..attributes.clone() })
 }
