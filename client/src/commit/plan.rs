@@ -3,7 +3,7 @@
 //! | plan | chosen for | carried out by | RPCs of the client |
 //! |---|---|---|---|
 //! | [`Plan::Replicate`] | classes without an erasure code | [`super::send`] | 1 |
-//! | [`Plan::Column`] | a small update within one cell, in a healthy group of a compact container | [`super::column`] | 1 |
+//! | [`Plan::Column`] | an update within one cell, in a healthy group of a compact container | [`super::column`] | 1 |
 //! | [`Plan::Encode`] | all else | [`super::parity`] | 1, after a read of what it doesn't overwrite of its rows |
 //!
 //! The last two may rest on a guess about the dkey, which the leader checks. [`Learned`] takes its refusal, and the next plan is another.

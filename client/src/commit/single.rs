@@ -13,6 +13,7 @@ use crate::tx::sets::{Change, Committing, Write};
 use crate::tx::transaction::{RESTARTS_MAX, pause_before};
 use daos_common::{Der, Epoch, Error, Result};
 use daos_wire::refusal::Refusal;
+use daos_wire::tx::TxColumnRequest;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
@@ -149,6 +150,13 @@ impl Attempts<'_> {
 fn setback_of(plan: Plan, work: &Committing, error: &Error) -> Option<Setback> {
     match plan {
         Plan::Column(_) if Refusal::NewArray.matches(error) => Some(Setback::NewArray),
+        // Any other mistake is refused again.
+        Plan::Column(_)
+            if error.code() == Der::INVAL
+                && work.writes[0].change.memory().len() > TxColumnRequest::FIRST_BYTES_MAX =>
+        {
+            Some(Setback::NoColumnUpdate)
+        }
         _ if error.code() != Der::TX_RESTART => None,
         Plan::Column(_) => Some(Setback::NoColumnUpdate),
         _ if work.has_preconditions() => Some(Setback::DkeyExists),

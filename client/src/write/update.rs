@@ -89,6 +89,9 @@ impl Object {
                 Box::pin(SplitUpdate { object: self, context, route, flags }.run(transaction, dkey, akeys)).await
             }
             Some(transaction) => transaction.add_update(self, route, dkey, flags, akeys.iods, akeys.data),
+            None if let Some(parts) = self.cells_to_split(route, flags, &akeys.iods) => {
+                Box::pin(self.update_cells(context, route, flags, &dkey, akeys, parts)).await
+            }
             None => self.send_update(context, route, flags, &dkey, akeys, limits.is_one_target).await,
         }
     }

@@ -415,7 +415,9 @@ pub struct TxColumnRequest {
 
 impl TxColumnRequest {
     /// Most bytes that one writes.
-    pub const BYTES_MAX: u64 = 64 << 10;
+    pub const BYTES_MAX: u64 = 256 << 10;
+    /// Leaders of release 0.3 answer INVAL to more.
+    pub const FIRST_BYTES_MAX: u64 = 64 << 10;
 }
 
 /// What is to be told of the dkeys that the leader's part presumes: the beginning of an array of bytes.
