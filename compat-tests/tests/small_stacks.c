@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static char data[8000] = "written", found[sizeof data];
+static char data[80000] = "written", found[sizeof data];
 
 static void *
 read_back(void *path)

@@ -78,7 +78,9 @@ impl Leases {
         let (mut state, now) = (self.state(), Instant::now());
         (state.requests, state.is_cached) = (state.requests + 1, true);
         // The writes of a holder that was refused must not be the reason for the next refusal.
-        if role != Role::Writer || state.until > Some(now) {
+        // Nor must those of a file's only user, which may be about to ask for its first lease.
+        let is_alone = state.watchers + state.writers == 1 && state.until.is_none();
+        if (role != Role::Writer && !is_alone) || state.until > Some(now) {
             state.contended = Some(now);
         }
         wait_for_end(state);
@@ -174,6 +176,16 @@ mod tests {
             true
         };
         assert_eq!(leases.grant(false, reads_meanwhile), Lease::Refused);
+        assert_eq!(leases.grant(false, || true), Lease::Granted);
+    }
+
+    /// Aim: a writer that has begun a file through the kernel gets a lease at once.
+    #[test]
+    fn the_only_user_competes_with_nobody() {
+        let leases = Leases::default();
+        leases.opened();
+        drop(leases.begin_kernel_io(Role::Watcher));
+        leases.change_role(Role::Watcher, Role::Writer);
         assert_eq!(leases.grant(false, || true), Lease::Granted);
     }
 }

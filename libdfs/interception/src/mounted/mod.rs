@@ -6,6 +6,9 @@
 //! A read first has the kernel write back what programs stored through mappings. A write needs a lease from dfuse, which keeps the
 //! page cache empty meanwhile.
 //!
+//! libpil4dfs leaves the writes that make a small file to dfuse. Asking for the file and a lease takes more round trips than such a
+//! write, and the mount would lose what it has cached of the directory's files.
+//!
 //! Cost: six system calls that stay in the kernel for each call, and a round trip to dfuse for each lease and each second of reading.
 
 mod connection;
@@ -16,9 +19,10 @@ use crate::hook::raw;
 use crate::process::{self, locked};
 use crate::transfer::Transfer;
 use crate::work::at_work;
-use crate::{report, settings, teardown};
+use crate::{Library, report, settings, teardown};
 use connection::Connection;
 use daos_api::Array;
+use daos_common::head::HEAD_BYTES;
 use daos_dfs::direct::{self, LEASE_TIME, Lease};
 use daos_dfs::errno::{Errno, Result};
 use rustc_hash::FxHashMap;
@@ -113,7 +117,8 @@ pub fn transfer(frame: &mut Frame, fd: i32, stat: &libc::statx) -> Outcome {
         return Outcome::Pass;
     }
     at_work(frame, |frame| {
-        let done = Transfer::of(frame).ok().filter(|transfer| is_plain(transfer, flags, stat)).and_then(|transfer| {
+        let is_direct = |transfer: &Transfer| is_plain(transfer, flags, stat) && !makes_small_file(fd, transfer, stat);
+        let done = Transfer::of(frame).ok().filter(is_direct).and_then(|transfer| {
             let done = direct(fd, stat, &transfer);
             teardown::watch_thread();
             let bytes = done.ok().filter(|bytes| *bytes > 0)?;
@@ -137,6 +142,15 @@ fn is_plain(transfer: &Transfer, flags: i32, stat: &libc::statx) -> bool {
     };
     let fits = transfer.offset.is_none_or(|offset| i64::try_from(offset + transfer.bytes as u64).is_ok());
     is_allowed && fits && transfer.bytes > 0 && transfer.flags & !HARMLESS == 0
+}
+
+/// Whether libpil4dfs has a write at the end of a file that stays small, through a descriptor that it hasn't used directly.
+fn makes_small_file(fd: i32, transfer: &Transfer, stat: &libc::statx) -> bool {
+    transfer.is_write
+        && settings::get().library == Library::Pil4dfs
+        && !KNOWN.contains(fd)
+        && stat.stx_size.saturating_add(transfer.bytes as u64) <= HEAD_BYTES
+        && transfer.offset.or_else(|| raw::checked(raw::seek(fd, 0, libc::SEEK_CUR)).ok()) == Some(stat.stx_size)
 }
 
 /// Transfers directly; how many bytes. With 0 or an error, the kernel is to do it from the start.
