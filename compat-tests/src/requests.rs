@@ -43,6 +43,11 @@ impl Engines<'_> {
         self.count(&Vec::from_iter(COUNTERS.into_iter().filter(|name| *name != "fetches")), work)
     }
 
+    /// The changes that each target has led.
+    pub fn commits_during(&self, work: impl FnOnce()) -> Vec<u64> {
+        self.count(&["updates", "punches", "committed"], work)
+    }
+
     fn count(&self, counters: &[&str], work: impl FnOnce()) -> Vec<u64> {
         let before = self.requests(counters);
         work();

@@ -152,29 +152,31 @@ def test_a_put_is_whole_or_nothing(s3, bucket, mount, tmp_path):
     """Aim: a PUT whose client or gateway dies changes nothing, and what it leaves is removed, as are old uploads."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"old")
     staging = mount / ".s3-uploads"
+    drafts = staging / "drafts"
 
     def half_a_put(endpoint):
         connection, headers = connect(endpoint), signed("PUT", f"/{bucket}/k", {"Content-Length": str(8 * MIB)})
         connection.request("PUT", f"/{bucket}/k", bytes(4 * MIB), {**headers, "Host": connect().host + f":{connect().port}"})
-        eventually(lambda: any(draft.stat().st_size == 4 * MIB for draft in staging.iterdir()))
+        eventually(lambda: any(draft.stat().st_size == 4 * MIB for draft in drafts.iterdir()))
         assert send("GET", f"/{bucket}/k") == (200, b"old")
         return connection
 
     with gateway(tmp_path) as (endpoint, process):
         half_a_put(endpoint).close()
-        eventually(lambda: not os.listdir(staging))
+        eventually(lambda: not os.listdir(drafts))
         connection = half_a_put(endpoint)
         process.kill()
         process.wait()
         connection.close()
     assert ((mount / "k").read_bytes(), keys(s3, bucket)) == (b"old", ["k"])
     s3.create_multipart_upload(Bucket=bucket, Key="old")
-    for left in staging.iterdir():
+    (staging / "draft-of-an-older-gateway").touch()
+    for left in [*staging.iterdir(), *drafts.iterdir()]:
         os.utime(left, (0, time.time() - 3 * 24 * 3600))
     young = s3.create_multipart_upload(Bucket=bucket, Key="young")["UploadId"]
     with gateway(tmp_path, "abort_uploads_after_days: 2") as (endpoint, _):
         client(endpoint=endpoint).head_bucket(Bucket=bucket)
-        eventually(lambda: os.listdir(staging) == [f"upload-{young}"])
+        eventually(lambda: sorted(os.listdir(staging)) == ["drafts", f"upload-{young}"] and not os.listdir(drafts))
 
 
 SETTINGS = {

@@ -1,6 +1,7 @@
 //! The S3 gateway of `daos_server dev --s3`, with curl as its client. `compat-tests/consumers/s3.sh` has the tests of the protocol.
 
-use crate::harness::{System, text};
+use crate::harness::{System, metrics_numbers, text};
+use daos_compat_tests::requests::Engines;
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
@@ -102,4 +103,23 @@ fn several_engines() {
     let gateway = system.processes("daos_s3")[0];
     drop(system);
     assert!(!std::path::Path::new(&format!("/proc/{gateway}")).exists());
+}
+
+/// Aim: a small PUT takes two commits, which spread over the pool, and has its MD5 as its ETag.
+#[test]
+fn small_puts_take_two_commits() {
+    const PUTS: usize = 40;
+    let system = System::start_in_memory(&["--s3", "--engines", "3", "--targets", "4", "--size", "256M"]);
+    system.said("daos", &["container", "create", "dev", "bucket", "--type=POSIX", "--properties=rd_fac:1,rd_lvl:rank"]);
+    let put_all = |name: &str| {
+        let (statuses, _) = put(&system, &format!("bucket/d[1-{PUTS}]/{name}"), 0, ["abc", ""], &[UNSIGNED]);
+        assert_eq!(statuses, "200".repeat(PUTS));
+    };
+    put_all("first");
+    let engines = Engines { numbers: &metrics_numbers(&system), daos_metrics: &|| system.command("daos_metrics") };
+    let commits = engines.commits_during(|| put_all("second"));
+    assert_eq!(commits.iter().sum::<u64>(), 2 * PUTS as u64, "{commits:?}");
+    assert!(commits.iter().all(|led| *led < PUTS as u64), "{commits:?}");
+    let (_, answer) = request(&system, "bucket/d7/second", &["--include"]);
+    assert!(answer.contains("900150983cd24fb0d6963f7d28e17f72") && answer.ends_with("abc"), "{answer}");
 }

@@ -4,6 +4,7 @@ use crate::entry::Entry;
 use crate::store::Store;
 use daos_api::{NO_TX, TxRef, UpdateValue};
 use daos_common::flags;
+use daos_common::oclass::{GROUPS_MAX, ObjectClass};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::acl::Acl;
 use daos_dfs::layout::entry::{self, Time, offset};
@@ -11,6 +12,9 @@ use daos_dfs::mount::dfs::{Dfs, Ids};
 use daos_dfs::mount::node::{DefaultAcl, Node};
 use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::{attr, open};
+
+/// Most groups of [`Directory::make_sharded`]: opening an object places all its shards.
+const SHARDED_GROUPS: u32 = 64;
 
 /// An open directory.
 pub struct Directory {
@@ -68,6 +72,24 @@ impl Directory {
         record: Option<Vec<u8>>,
     ) -> Result<Directory> {
         self.open_made(store, name, self.insert_with(store, NO_TX, flags::WITH_PUNCH, name, access, record))
+    }
+
+    /// Makes or opens a directory with the mode, owners and redundancy of this one, whose entries are spread over many targets.
+    ///
+    /// # Errors
+    /// As [`Directory::make`].
+    pub fn make_sharded(&self, store: &dyn Store, name: &[u8]) -> Result<Directory> {
+        store.dfs().check_writable()?;
+        let directory = self.node.directory()?;
+        let own = &self.entry.inode;
+        let owner = Ids { uid: own.uid, gid: own.gid };
+        let of_class = |class| open::new_directory_inode(store.dfs(), directory, own.mode, class, owner);
+        let redundancy = ObjectClass::from_id(own.oid.class())?.redundancy();
+        let of_groups = |groups| of_class(ObjectClass::new(redundancy, groups).ok()?.id()).ok();
+        // A small pool has fewer groups, and some classes have only one.
+        let inode = [SHARDED_GROUPS, GROUPS_MAX].into_iter().find_map(of_groups).map_or_else(|| of_class(0), Ok)?;
+        let inserted = entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[]);
+        self.open_made(store, name, inserted.map(|()| Entry::new(inode, None)))
     }
 
     fn open_made(&self, store: &dyn Store, name: &[u8], inserted: Result<Entry>) -> Result<Directory> {

@@ -7,7 +7,7 @@
 use crate::directory::Directory;
 use crate::entry::{LINK_AKEY, system_time};
 use crate::scan::entries;
-use crate::store::{RGW_AKEY, S3_AKEY, Store, existing};
+use crate::store::{RGW_AKEY, S3_AKEY, Store, existing, locked};
 use crate::transact::{Failure, rename_if};
 use daos_api::{NO_TX, TxRef};
 use daos_dfs::errno::{Errno, Result};
@@ -18,6 +18,7 @@ use daos_dfs::mount::node::Node;
 use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::open::{self, OpenRequest};
 use daos_dfs::ops::{attr, names};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -34,6 +35,8 @@ pub struct Draft {
     pub file: Node,
     staging: Node,
     name: Vec<u8>,
+    /// It is stored by the rename.
+    record: Mutex<Option<Xattr>>,
     is_published: AtomicBool,
 }
 
@@ -44,13 +47,43 @@ impl Draft {
     /// # Errors
     /// EPERM, ENOSPC, EDQUOT, EEXIST; ENOENT: `staging` was removed.
     pub fn new(store: &dyn Store, staging: &Directory, name: &[u8], nearest: &Directory) -> Result<Draft> {
+        Draft::with_data(store, staging, name, nearest, &[])
+    }
+
+    /// As [`Draft::new`], with a few first bytes in the same commit.
+    ///
+    /// # Errors
+    /// As [`Draft::new`].
+    pub fn with_data(
+        store: &dyn Store,
+        staging: &Directory,
+        name: &[u8],
+        nearest: &Directory,
+        parts: &[&[u8]],
+    ) -> Result<Draft> {
         let (dfs, inherited, owner) = (store.dfs(), nearest.node.directory()?, nearest.ids_for(store));
         let (class, chunk_bytes, flags) =
             (inherited.class(), inherited.chunk_bytes(), libc::O_CREAT | libc::O_EXCL | libc::O_RDWR);
         let request = OpenRequest { mode: DRAFT_MODE, flags, class, chunk_bytes, target: None, owner };
         let staging = staging.node.duplicate(dfs, dfs.root.flags)?;
-        let (file, _) = open::open(dfs, &staging, name, request)?;
-        Ok(Draft { file, staging, name: name.to_vec(), is_published: AtomicBool::new(false) })
+        let file = match parts {
+            [] => open::open(dfs, &staging, name, request)?.0,
+            _ => open::create_with_data(dfs, &staging, name, request, parts)?,
+        };
+        Ok(Draft { file, staging, name: name.to_vec(), record: Mutex::default(), is_published: AtomicBool::new(false) })
+    }
+
+    /// Has it get a record when it is published.
+    ///
+    /// # Errors
+    /// EINVAL: that is empty or too long; ENOTSUP: the store has no records.
+    pub fn set_record(&self, store: &dyn Store, record: Vec<u8>) -> Result<()> {
+        let akey = store.layout().record_akey.ok_or(Errno(libc::ENOTSUP))?;
+        if !(1..=entry::XATTR_MAX).contains(&record.len()) {
+            return Errno::err(libc::EINVAL);
+        }
+        *locked(&self.record) = Some((akey.to_vec(), record));
+        Ok(())
     }
 
     /// Gives it a name, if `check` agrees with the inode that has it.
@@ -68,6 +101,10 @@ impl Draft {
             check(tx, replaced)?;
             inode.mode = FILE_MODE;
             xattrs.retain(|(akey, _)| *akey != Which::Access.akey());
+            if let Some(record) = locked(&self.record).clone() {
+                xattrs.retain(|(akey, _)| *akey != record.0);
+                xattrs.push(record);
+            }
             if let Some(replaced) = replaced.filter(|replaced| replaced.kind() == libc::S_IFREG) {
                 let (old, mut kept) = settings(dfs, tx, parent, name, replaced)?;
                 (inode.mode, inode.uid, inode.gid) = (old.mode & !(libc::S_ISUID | libc::S_ISGID), old.uid, old.gid);
@@ -96,7 +133,7 @@ impl Draft {
     }
 }
 
-/// Removes the entries of a staging directory that weren't changed for as long as `lifetime` gives their names; how many.
+/// Removes the entries of the staging directory at a path that weren't changed for as long as `lifetime` gives their names; how many.
 ///
 /// # Errors
 /// What listing and removing give.
@@ -106,7 +143,9 @@ pub fn remove_abandoned(
     lifetime: impl Fn(&[u8], &Inode) -> Option<Duration>,
 ) -> Result<usize> {
     let (dfs, mut removed) = (store.dfs(), 0);
-    let Some(staging) = existing(Directory::root(dfs)?.child(store, staging))? else { return Ok(0) };
+    let found =
+        staging.split(|byte| *byte == b'/').try_fold(Directory::root(dfs)?, |above, name| above.child(store, name));
+    let Some(staging) = existing(found)? else { return Ok(0) };
     for listed in entries(dfs, NO_TX, &staging.node) {
         let (name, inode) = listed?;
         let Some(lifetime) = lifetime(&name, &inode) else { continue };

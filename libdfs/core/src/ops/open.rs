@@ -7,7 +7,8 @@ use crate::layout::entry;
 use crate::layout::entry::{Inode, PATH_MAX, check_name};
 use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::{Directory, Node, NodeKind};
-use daos_api::NO_TX;
+use crate::mount::transact::in_transaction;
+use daos_api::{Buffers, NO_TX, Transfer};
 use daos_common::ObjectId;
 use daos_common::flags;
 use daos_common::head::{self, Seed};
@@ -101,6 +102,32 @@ fn try_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -
         }
         Err(error) => Err(error),
     }
+}
+
+/// Makes a small file with its contents, in one transaction, and opens it for reading and writing.
+///
+/// # Errors
+/// EEXIST; as [`open`] and [`super::io::write`].
+pub fn create_with_data(
+    dfs: &Dfs,
+    parent: &Node,
+    name: &[u8],
+    request: OpenRequest<'_>,
+    parts: &[&[u8]],
+) -> Result<Node> {
+    dfs.check_writable()?;
+    check_name(name)?;
+    let directory = parent.directory()?;
+    let mut inode = new_file_inode(dfs, directory, request.mode, (request.class, request.chunk_bytes), request.owner)?;
+    let xattrs = acl::inherit(dfs, parent, &mut inode)?;
+    let node = Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), libc::O_RDWR)?;
+    in_transaction(dfs, |tx| {
+        entry::insert(&directory.object, tx, name, flags::COND_DKEY_INSERT, &inode, b"", &xattrs)?;
+        Ok(Transfer::at(0, Buffers::of_parts(parts))?.write(node.file()?, tx)?)
+    })?;
+    dfs.note_made(inode.oid);
+    dfs.dentries.note(parent.oid, name, &inode);
+    Ok(node)
 }
 
 /// Makes the entry of a new file or directory. A file's head goes beside it, if its targets take that.

@@ -97,7 +97,7 @@ async fn store<T>(
         };
         return gateway.in_bucket(&request.extensions, place, put).await;
     }
-    let begin = move |session: &_| Ok((Arc::new(Draft::new(session, &key, &conditions)?), key, conditions));
+    let begin = move |session: &_| Ok((Arc::new(Draft::of_size(session, &key, &conditions, size)?), key, conditions));
     let (draft, key, conditions) = gateway.in_bucket(&request.extensions, place, begin).await?;
     let content = transfer::upload(&draft, size, data, hasher).await?;
     claims.verify(&content, trailer.get())?;

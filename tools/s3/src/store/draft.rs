@@ -1,28 +1,37 @@
 //! New objects and directory markers, with their records and conditions.
 //!
+//! A small object takes two commits: one makes its draft with the data, and one renames that and adds the record, which names the
+//! epoch of the first.
+//!
 //! A draft of a gateway that dies is removed by [`super::uploads::remove_abandoned`].
 
 use super::bucket::{LAYOUT, Session};
 use super::conditions::Conditions;
 use super::key::{Key, STAGING};
 use super::object::Info;
-use super::record::{self, Attributes, Content, Record, XATTR};
+use super::record::{self, Attributes, Content, Record};
 use crate::base::error::{Error, Result, custom, refuse};
 use daos_api::{NO_TX, TxRef};
+use daos_common::head::HEAD_BYTES;
 use daos_dfs::errno::Errno;
 use daos_dfs::mount::dfs::Ids;
-use daos_dfs::ops::{attr, io, xattr};
+use daos_dfs::ops::{attr, io};
 use daos_dfs_objects::{self as objects, Directory, Entry, Store, Trail, in_directory, in_transaction};
 use http::StatusCode;
-use std::sync::Arc;
+use std::sync::OnceLock;
 use uuid::Uuid;
 
 /// What the names of drafts begin with.
 pub const PREFIX: &str = "draft-";
+/// The directory in [`STAGING`] that spreads drafts over the pool. Gateways of release 0.3 and older leave it alone.
+pub const SHARDED: &str = "drafts";
 
 /// A file that has no key yet. Dropped without one, it is removed.
 pub struct Draft {
-    staged: Arc<objects::Draft>,
+    /// Of a small one, from its write on.
+    staged: OnceLock<objects::Draft>,
+    /// The deepest directory of its key that exists.
+    nearest: Directory,
     session: Session,
 }
 
@@ -33,6 +42,22 @@ impl Draft {
     /// # Errors
     /// As [`Draft::publish`].
     pub fn new(session: &Session, key: &Key, conditions: &Conditions) -> Result<Draft> {
+        let draft = Draft::unstaged(session, key, conditions)?;
+        draft.stage(&[]).map(|()| draft)
+    }
+
+    /// As [`Draft::new`], for so many bytes. A few have to come in one write.
+    ///
+    /// # Errors
+    /// As [`Draft::new`].
+    pub fn of_size(session: &Session, key: &Key, conditions: &Conditions, size: u64) -> Result<Draft> {
+        match size {
+            1..=HEAD_BYTES => Draft::unstaged(session, key, conditions),
+            _ => Draft::new(session, key, conditions),
+        }
+    }
+
+    fn unstaged(session: &Session, key: &Key, conditions: &Conditions) -> Result<Draft> {
         let trail = Trail::follow(session, key.parent()).map_err(in_the_way)?;
         match trail.missing() {
             Some(_) => conditions.check(None)?,
@@ -42,8 +67,30 @@ impl Draft {
             }
             None => check_replaced(session, NO_TX, &trail.last, key.name(), conditions)?,
         }
-        let staged = objects::Draft::new(session, &staging(session)?, new_name().as_bytes(), &trail.last)?;
-        Ok(Draft { staged: Arc::new(staged), session: session.clone() })
+        Ok(Draft { staged: OnceLock::new(), nearest: trail.last, session: session.clone() })
+    }
+
+    /// Makes its file, with these first bytes.
+    fn stage(&self, parts: &[&[u8]]) -> Result<()> {
+        let session = &self.session;
+        let staging = staging(session)?;
+        let sharded = match staging.child(session, SHARDED.as_bytes()) {
+            Err(Errno(libc::ENOENT)) => staging.make_sharded(session, SHARDED.as_bytes()),
+            found => found,
+        };
+        let make_in =
+            |directory| objects::Draft::with_data(session, &directory, new_name().as_bytes(), &self.nearest, parts);
+        let staged = match sharded.and_then(make_in) {
+            // Nearly any loss of data takes a part of that directory.
+            Err(Errno(libc::EIO)) => make_in(staging)?,
+            made => made?,
+        };
+        assert!(self.staged.set(staged).is_ok(), "a small draft is written once");
+        Ok(())
+    }
+
+    fn staged(&self) -> &objects::Draft {
+        self.staged.get().expect("a small draft is written before any other use")
     }
 
     /// Writes bytes that follow each other from an offset on.
@@ -51,7 +98,10 @@ impl Draft {
     /// # Errors
     /// Those of a full pool or bucket.
     pub fn write(&self, offset: u64, parts: &[&[u8]]) -> Result<()> {
-        Ok(io::write_parts_at(self.session.dfs(), &self.staged.file, offset, parts)?)
+        if offset == 0 && self.staged.get().is_none() {
+            return self.stage(parts);
+        }
+        Ok(io::write_parts_at(self.session.dfs(), &self.staged().file, offset, parts)?)
     }
 
     /// Gives it its record, after the last write.
@@ -59,13 +109,13 @@ impl Draft {
     /// # Errors
     /// OperationAborted: somebody else has changed it.
     pub fn finish(&self, size: u64, attributes: Attributes, content: Content) -> Result<Info> {
-        let stat = attr::stat_node(self.session.dfs(), &self.staged.file)?;
+        let stat = attr::stat_node(self.session.dfs(), &self.staged().file)?;
         if stat.size != size {
             return Err(Errno(libc::ESTALE).into());
         }
-        let stamp = record::stamp(self.staged.file.oid, stat.object_epoch, size);
+        let stamp = record::stamp(self.staged().file.oid, stat.object_epoch, size);
         let record = Record { attributes, stamp: stamp.clone(), content, ..Record::default() };
-        xattr::set(self.session.dfs(), &self.staged.file, XATTR, &record.pack()?, 0)?;
+        self.staged().set_record(&self.session, record.pack()?)?;
         Ok(Info::new(&stat, &stamp, record))
     }
 
@@ -87,14 +137,14 @@ impl Draft {
     /// # Errors
     /// ENOENT: the directory was removed; what `check` says.
     pub fn rename(&self, directory: &Directory, name: &[u8], check: impl Fn(TxRef) -> Result<()>) -> Result<()> {
-        self.staged.publish(self.session.dfs(), directory, name, |tx, _| check(tx))
+        self.staged().publish(self.session.dfs(), directory, name, |tx, _| check(tx))
     }
 }
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        if !self.staged.is_published() {
-            let (staged, session) = (self.staged.clone(), self.session.clone());
+        if let Some(staged) = self.staged.take().filter(|staged| !staged.is_published()) {
+            let session = self.session.clone();
             // Not every thread may wait for the engines.
             tokio::task::spawn_blocking(move || staged.discard(session.dfs()));
         }

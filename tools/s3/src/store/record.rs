@@ -19,8 +19,6 @@ use s3s::crypto::{Checksum as _, Md5};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Name of the attribute.
-pub const XATTR: &[u8] = b"user.s3";
 const VERSION: u32 = 1;
 /// User metadata in which rclone, s3fs-fuse, s3cmd and mc keep a file's time and MD5: they would skip a file that a mount has changed.
 const ABOUT_CONTENT: [&str; 4] = ["mtime", "md5chksum", "s3cmd-attrs", "mc-attrs"];

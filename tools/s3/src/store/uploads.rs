@@ -197,10 +197,13 @@ pub fn list(session: &Session) -> Result<Vec<Listed>> {
 /// # Errors
 /// What listing and removing give.
 pub fn remove_abandoned(bucket: &Bucket, lifetime: Duration) -> Result<usize, Errno> {
-    objects::remove_abandoned(bucket, STAGING.as_bytes(), |name, _| match name {
-        _ if name.starts_with(PREFIX.as_bytes()) => Some(lifetime),
-        _ => name.starts_with(draft::PREFIX.as_bytes()).then_some(DRAFT_LIFETIME),
-    })
+    let remove_in = |path: &str| {
+        objects::remove_abandoned(bucket, path.as_bytes(), |name, _| match name {
+            _ if name.starts_with(PREFIX.as_bytes()) => Some(lifetime),
+            _ => name.starts_with(draft::PREFIX.as_bytes()).then_some(DRAFT_LIFETIME),
+        })
+    };
+    Ok(remove_in(STAGING)? + remove_in(&format!("{STAGING}/{}", draft::SHARDED))?)
 }
 
 fn may_see(session: &Session, intent: &Intent) -> bool {
