@@ -102,3 +102,10 @@ pub fn spread(engines: &[String]) {
     let mean = (2 * FILES / requests.len()) as u64;
     assert!(requests.iter().all(|count| (mean / 4..mean * 2).contains(count)), "{requests:?}");
 }
+
+/// Aggregates a container up to now.
+pub fn aggregate(label: &str) {
+    let pool = pool();
+    let cont = daos_api::Container::open(pool.as_ref(), label, daos_common::flags::OPEN_RW as u32).expect("a handle");
+    cont.as_ref().aggregate().expect("aggregation");
+}

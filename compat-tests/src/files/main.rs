@@ -1,6 +1,7 @@
 //! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space|head-classes|crowding`,
 //! `rewritten|split|fill|fill-created`, and `damage WHAT` for tools to mend. `refusals|above-quota|full-pool CONTAINER...` run in the empty containers that they are given.
 //! `rpcs|spread|promotion ENGINE...` count requests at the engines that `daos_metrics` knows by these numbers.
+//! `aggregate CONTAINER` waits for a pass of aggregation.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
 //! doesn't hold and exits with 1.
@@ -107,6 +108,7 @@ fn main() {
         Some("promotion") => places::promotes_once(&arguments[2..]),
         Some("rpcs") => costs::rpcs(&arguments[2..]),
         Some("spread") => costs::spread(&arguments[2..]),
+        Some("aggregate") => costs::aggregate(&arguments[2]),
         Some("refusals") => refusals::run(&arguments[2..]),
         Some("above-quota") => exhausted::run(exhausted::Limit::Quota, &arguments[2..]),
         Some("full-pool") => exhausted::run(exhausted::Limit::Pool, &arguments[2..]),

@@ -17,6 +17,7 @@ mod contract;
 mod copy;
 mod csi;
 mod dev_systems;
+mod device_costs;
 mod devices;
 mod dfuse;
 mod disks;

@@ -1,7 +1,7 @@
 //! What everyday commands on a mount cost in RPCs, those between engines and those for leases included.
 
 use crate::dfuse::{Mount, there_is_fuse};
-use crate::harness::{System, metrics_numbers, text};
+use crate::harness::{System, metrics_numbers, stage, text};
 use crate::mount_leases::QUIET;
 use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
@@ -88,4 +88,27 @@ fn everyday_commands() {
     if there_is_fuse() {
         daos_seeds::short_or_long(&["16"][..], &["1", "16"]).iter().copied().for_each(counts_hold);
     }
+}
+
+/// Aim: `tar x` takes no more RPCs under libpil4dfs than on the plain mount.
+#[test]
+fn interception_adds_no_rpcs() {
+    const FILES: u64 = 200;
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let files = format!("head -c {} /dev/zero | split -b {FILE_BYTES} - tree/", FILES * FILE_BYTES as u64);
+    run(&system, system.dir(), &format!("mkdir tree && {files} && tar cf tree.tar tree"));
+    let mount = Mount::new(&system, "mount", &[]);
+    let engines = Engines { numbers: &metrics_numbers(&system), daos_metrics: &|| system.command("daos_metrics") };
+    let preload = format!("D_IL_NO_BYPASS=1 LD_PRELOAD='{}'", stage().join("lib/libpil4dfs.so").display());
+    let [plain, intercepted] = [("plain", ""), ("intercepted", &preload)].map(|(directory, variables)| {
+        let script = format!("mkdir {directory} && {variables} tar xf ../tree.tar -C {directory}");
+        engines.during(|| run(&system, &mount.path(""), &script)).iter().sum::<u64>()
+    });
+    println!("{intercepted} RPCs, and {plain} without interception");
+    // Renewals of leases go by time.
+    assert!(intercepted <= plain + FILES / 5);
+    run(&system, &mount.path(""), "diff -r ../tree intercepted/tree");
 }

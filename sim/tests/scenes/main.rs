@@ -20,6 +20,7 @@ mod rebuild;
 mod repair;
 mod scale;
 mod service_store;
+mod traffic;
 mod writing;
 
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};

@@ -3,6 +3,8 @@
 use super::{array, config, get, object};
 use crate::{Aggregation, Item, TreePlace, VosCont, VosPool};
 use daos_common::checksum::{Kind, Scheme, Sums};
+use daos_common::head::FIRST_DKEY;
+use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::{Epoch, Recx};
 use uuid::Uuid;
 
@@ -85,5 +87,33 @@ fn neighbours_are_joined() {
         }
         drop(fetch);
         assert!(pool.check().is_sound());
+    }
+}
+
+/// Aim: a small file takes no more memory with a checksum for each block, whether it was written at once or joined.
+#[test]
+fn small_files_have_one_checksum() {
+    let data = Vec::from_iter((0..30_000).map(|at| (at % 251) as u8));
+    let free_with = |chunk_bytes: u32, piece_bytes: usize| {
+        let dir = tempfile::tempdir().unwrap();
+        let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
+        let cont = pool.container(Uuid::nil(), true).unwrap();
+        let mut file = object(1);
+        file.oid = file.oid.with_class(TYPE_BYTE_ARRAY, file.oid.class());
+        for (number, piece) in (0..).zip(data.chunks(piece_bytes)) {
+            let iods = [array(b"0", 1, number * piece_bytes as u64, piece.len() as u64)];
+            let sums = Sums::of(Scheme { kind: Kind::Crc32, chunk_bytes }, &iods, &[piece]).unwrap();
+            let mut update = cont.reserve_summed(file, 10 + number, &FIRST_DKEY, 0, &iods, Some(&sums)).unwrap();
+            let place = update.places()[0];
+            update.bytes_mut(place).copy_from_slice(piece);
+            update.commit().unwrap();
+        }
+        aggregate(&cont, 0..=100);
+        let fetch = cont.fetch(file, Epoch::MAX, &FIRST_DKEY, 0, &[array(b"0", 1, 0, data.len() as u64)]).unwrap();
+        assert!(Kind::Crc32.is_sum_of(&fetch.iods[0].checks.sums, &data));
+        pool.space().arena_free
+    };
+    for piece_bytes in [data.len(), 10_240] {
+        assert_eq!(free_with(4 << 10, piece_bytes), free_with(32 << 10, piece_bytes));
     }
 }
