@@ -236,22 +236,19 @@ def pool_grows_while_extended(site, row):
 @drill("a pool needs more room")
 def unequal_hosts_fill(site, row):
     site.shapes = {number: Shape(targets=2 << number % 3, disks=0) for number in range(12)}
-    # Chunks are scaled down with the targets. With only some dozen shards on each, chance decides when the first is full.
-    options = "--chunk-size 256KiB --properties ec_cell_sz:64KiB"
-    site.start(hosts=12, pool="--scm-size 512MiB", container=options)
+    # That is 14 GiB of memory. On smaller targets, with only some dozen shards on each, chance decides when the first is full.
+    site.start(hosts=12, pool="--scm-size 2GiB")
     site.load.kill()
-    # Comparing all shards takes minutes, so the container that is checked in the end gets only the last files.
-    run(f"daos container create tank ballast --type POSIX {options}")
-    assert site.files("fill", "fill", 650, "ballast") == {}
-    assert list(site.files("fill", "fill", 9999).values()) == [errno.ENOSPC]
+    failures = (site.files("fill", f"fill{turn}-", 20) for turn in range(99))
+    assert list(next(filter(None, failures)).values()) == [errno.ENOSPC]
     tier = site.pool()["tier_stats"][0]
     used = 1 - tier["free"] / tier["total"]
     site.faults.append(f"full at {used:.1%}")
     assert used >= 0.85, site.faults
     site.await_fault("refused_writes", "pool tank")
     row.run("query usage")
-    assert row.attempt("--scm-size", meta="640MiB", data="8GiB").returncode != 0, "hosts without disks got a data tier"
-    row.run("--size", size="5GB")
+    assert row.attempt("--scm-size", meta="2200MiB", data="8GiB").returncode != 0, "hosts without disks got a data tier"
+    row.run("--size", size="16GB")
     assert site.files("fill", "more", 4) == {}
     site.start_load()
 

@@ -18,6 +18,7 @@ from launcher import ask, attempt, run, wait_for
 from manual import TRANSCRIPT, recorded
 
 HEALTH_LIMIT_S = 30
+CHECK_LIMIT_S = 3600
 DISK_BYTES = 4 << 30
 COLD_FILES = 24
 HOT_FILES = 12
@@ -256,7 +257,8 @@ class Site(launcher.Cluster):
         bad = [it for it in history if it.outcome == "wrong" or (it.outcome == "error" and not outage)]
         assert not bad, f"the load has seen {bad[:5]}"
         assert self.files("check") == {}
-        run("daos container check tank files")
+        checked = subprocess.run(["daos", "container", "check", "tank", "files"], capture_output=True, timeout=CHECK_LIMIT_S, check=False)
+        assert checked.returncode == 0, checked
         assert self.faults, "the drill has to call await_fault"
         self.await_health()
         return max(float(it.seconds) for it in history)

@@ -75,7 +75,7 @@ static void run(const char *prefix, unsigned count)
 
 static int fill(const char *prefix, unsigned number)
 {
-	static char zeros[3 << 20];
+	static char zeros[32 << 20];
 	d_iov_t     iov;
 	d_sg_list_t sgl = {.sg_nr = 1, .sg_iovs = &iov};
 	dfs_obj_t  *file;
