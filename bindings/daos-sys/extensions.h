@@ -16,6 +16,8 @@
 #define DAOS_OO_SALVAGE 0x10000000U
 /** Flag of daos_tx_open(): at the first try, reads don't wait for each other's epoch; the commit checks them. */
 #define DAOS_TF_READS_APART 0x100000000ULL
+/** Flag of daos_tx_open(): the files that it writes have never been written. The commit may answer -DER_UPDATE_AGAIN. */
+#define DAOS_TF_NEW_FILES 0x200000000ULL
 
 /** Has ev_error of an event become a positive errno value. */
 void

@@ -56,6 +56,15 @@ impl Transaction {
         }
     }
 
+    /// Opens one that writes only to files that have never been written, which saves a request for each. Its commit answers
+    /// `UPDATE_AGAIN` if their directory's targets hold enough of its files.
+    ///
+    /// # Errors
+    /// `NO_HDL`.
+    pub fn open_for_new_files(cont: ContRef) -> Result<Transaction> {
+        Transaction::with_flags(cont, sys::DAOS_TF_NEW_FILES)
+    }
+
     pub(crate) fn with_flags(cont: ContRef, flags: u64) -> Result<Transaction> {
         let mut tx = NO_TX;
         // SAFETY: `tx` is live.

@@ -5,6 +5,7 @@
 
 use daos_common::{Key, ObjectId};
 use futures_channel::oneshot;
+use rustc_hash::FxHashSet;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -20,7 +21,7 @@ pub(crate) struct Exclusives {
 
 struct Exclusive {
     /// Those whose groups are leased.
-    dkeys: Vec<Key>,
+    dkeys: FxHashSet<Key>,
     /// `None`: its user has been told.
     due_at: Option<Instant>,
     /// Recalls that wait for its return.
@@ -34,14 +35,15 @@ impl Exclusives {
         if exclusive.due_at <= Some(now) {
             return Some(false);
         }
-        exclusive.dkeys.iter().any(|covered| **covered == *dkey).then_some(true)
+        exclusive.dkeys.contains(&Key::from(dkey)).then_some(true)
     }
 
     /// Notes a lease that covers a dkey.
     pub(crate) fn add(&mut self, oid: ObjectId, dkey: &[u8], until: Instant) {
         let due_at = until.checked_sub(FLUSH_TIME);
-        let exclusive = self.objects.entry(oid).or_insert(Exclusive { dkeys: Vec::new(), due_at, recalls: Vec::new() });
-        exclusive.dkeys.push(dkey.into());
+        let exclusive =
+            self.objects.entry(oid).or_insert(Exclusive { dkeys: FxHashSet::default(), due_at, recalls: Vec::new() });
+        exclusive.dkeys.insert(dkey.into());
         exclusive.due_at = exclusive.due_at.min(due_at);
         self.user = None;
     }

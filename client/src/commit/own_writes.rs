@@ -31,10 +31,13 @@ impl<'a> OwnWrites<'a> {
     ) -> Option<Box<OwnWrites<'a>>> {
         let (cache, mut files, mut others) = (container.cache()?, Vec::new(), BTreeMap::<ObjectId, Edits>::new());
         let mut only_cells = None;
-        for (index, (oid, change)) in changes.enumerate() {
-            only_cells = cells_of(change).filter(|_| index == 0 && oid.is_head() && container.times_class == 0);
+        for (oid, change) in changes {
             match oid.file().type_byte() == TYPE_BYTE_ARRAY {
-                true => files.push(oid.file()),
+                true => {
+                    only_cells =
+                        cells_of(change).filter(|_| files.is_empty() && oid.is_head() && container.times_class == 0);
+                    files.push(oid.file());
+                }
                 false => add_edits(others.entry(oid).or_insert_with(|| Some(BTreeMap::new())), change),
             }
         }

@@ -30,7 +30,7 @@ use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
-use daos_wire::place::Place;
+use daos_wire::place::{MAY_PROMOTE, Place};
 use daos_wire::tx::Unlink;
 use daos_wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
 use daos_wire::{Opcode, decode, encode};
@@ -48,6 +48,8 @@ pub const ZERO_COPY: u64 = 1 << 1;
 /// Reads that are under way together before any is answered are each of its own epoch: only the commit tells whether they go
 /// together, so what they seem to say is no reason to give up. For libdfs: in no header. Without effect after a restart.
 pub const READS_APART: u64 = 1 << 32;
+/// The files that it writes have never been written, so nobody asks where they are. Their heads may refuse with `UPDATE_AGAIN`. For libdfs.
+pub const NEW_FILES: u64 = 1 << 33;
 
 /// How often an operation that meets others is begun anew.
 pub(crate) const RESTARTS_MAX: usize = 32;
@@ -168,12 +170,14 @@ impl Reading {
 }
 
 impl Transaction {
-    /// Opens a transaction; sends nothing. `flags`: [`READ_ONLY`], [`ZERO_COPY`], [`READS_APART`].
+    /// Opens a transaction; sends nothing. `flags`: [`READ_ONLY`], [`ZERO_COPY`], [`READS_APART`], [`NEW_FILES`].
     ///
     /// # Errors
     /// `INVAL`: other flags, or [`READS_APART`] in one that has no commit to check them.
     pub fn open(container: &Arc<Container>, flags: u64) -> Result<Arc<Transaction>> {
-        if flags & !(READ_ONLY | ZERO_COPY | READS_APART) != 0 || flags & READ_ONLY != 0 && flags & READS_APART != 0 {
+        if flags & !(READ_ONLY | ZERO_COPY | READS_APART | NEW_FILES) != 0
+            || flags & READ_ONLY != 0 && flags & READS_APART != 0
+        {
             return Err(Der::INVAL.err(format!("flags {flags:#x} of a transaction")));
         }
         Ok(Arc::new(Transaction::new(container, flags, None)))
@@ -213,6 +217,10 @@ impl Transaction {
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn writes_new_files(&self) -> bool {
+        self.flags & NEW_FILES != 0
     }
 
     /// How far it is.
@@ -360,7 +368,12 @@ impl Transaction {
             route,
             Change::Update {
                 dkey,
-                flags: flags & (flags::COND_NEVER_PUNCHED | flags::IN_HEAD | flags::WITH_PUNCH),
+                flags: flags
+                    & (flags::COND_NEVER_PUNCHED
+                        | flags::IN_HEAD
+                        | flags::WITH_PUNCH
+                        | flags::NOT_CROWDED
+                        | MAY_PROMOTE),
                 iods,
                 data,
             },

@@ -93,6 +93,9 @@ impl File<'_> {
                 return change(self.body(), flags).await.map(|()| transaction.state().note_outgrown(self.object));
             }
             Step::Promote => Box::pin(self.promote(context)).await?,
+            Step::WriteHead if transaction.writes_new_files() => {
+                return change(self.head(), in_head(flags) | MAY_PROMOTE).await;
+            }
             // The head would refuse only at the commit, and restart all of it.
             Step::WriteHead if self.locate(context, &View::Newest).await?.place != Place::Head => {}
             Step::WriteHead => match change(self.head(), in_head(flags)).await {
