@@ -3,6 +3,7 @@
 pub mod acl;
 pub mod ancestry;
 pub mod attr;
+pub mod deferred;
 pub mod dir;
 pub mod gather;
 pub mod info;

@@ -148,7 +148,7 @@ fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Resul
 }
 
 /// The ID with which a new file would have its head on the targets of its directory, if it can.
-fn id_beside(dfs: &Dfs, parent: &Node, inode: &Inode) -> Option<ObjectId> {
+pub(super) fn id_beside(dfs: &Dfs, parent: &Node, inode: &Inode) -> Option<ObjectId> {
     // A file with an explicit class gets a head only if that class is the directory's. The head then has the same redundancy.
     let may_have_head = head::of(inode.oid).is_some() || inode.oid.class() == parent.oid.class();
     if !dfs.has_heads || inode.kind() != libc::S_IFREG || !may_have_head {
@@ -198,7 +198,13 @@ pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(
 }
 
 /// The inode of a new file in `parent`, with the class and chunk size given, or for 0 those that it hands down.
-fn new_file_inode(dfs: &Dfs, parent: &Directory, mode: u32, wanted: (u32, u64), owner: Ids) -> Result<Inode> {
+pub(super) fn new_file_inode(
+    dfs: &Dfs,
+    parent: &Directory,
+    mode: u32,
+    wanted: (u32, u64),
+    owner: Ids,
+) -> Result<Inode> {
     let class = dfs.new_class(wanted.0, [parent.class(), dfs.attributes.file_class])?;
     let mut inode = new_inode(mode, dfs.new_file_oid(class)?, owner);
     if dfs.has_heads && class == 0 && dfs.file_hint == 0 {

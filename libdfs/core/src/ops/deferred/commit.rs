@@ -1,0 +1,96 @@
+//! The commit of a batch, in up to three attempts: with preconditions; with reads; and entry by entry, so that only what fails is lost.
+
+use super::change::{Deferred, Loss};
+use crate::errno::{Errno, Result};
+use crate::inode::links::Released;
+use crate::mount::dfs::Dfs;
+use crate::mount::transact::in_transaction;
+use daos_api::{NO_TX, Transaction, TxRef};
+use daos_common::Der;
+
+/// Commits in one round trip, together with what `more` adds. `false`: nothing has happened.
+///
+/// # Errors
+/// Those after which it may have taken effect.
+pub(super) fn with_preconditions(
+    dfs: &Dfs,
+    batch: &[Deferred],
+    more: impl FnOnce(TxRef) -> Result<()>,
+) -> Result<bool> {
+    let Ok(open) = Transaction::open_for_new_files(dfs.cont) else { return Ok(false) };
+    let written = write_all(dfs, open.tx(), batch, Deferred::write_unread);
+    let Ok(released) = written.and_then(|released| more(open.tx()).map(|()| released)) else { return Ok(false) };
+    match open.commit() {
+        Ok(()) => {
+            finish(dfs, batch, released);
+            return Ok(true);
+        }
+        // These files have their IDs already. The next ones are spread.
+        Err(error) if error.code() == Der::UPDATE_AGAIN => {
+            batch.iter().filter(|it| it.data().is_some()).for_each(|it| dfs.crowded.note_refusal(it.location.parent));
+        }
+        Err(error) if is_outage(Errno(error.errno())) => return Err(error.into()),
+        Err(_) => {}
+    }
+    Ok(false)
+}
+
+/// Commits what can be, and reports the rest; whether nothing was lost.
+pub(super) fn with_reads(dfs: &Dfs, batch: &[Deferred]) -> bool {
+    let mut last_error = match in_transaction(dfs, |tx| write_all(dfs, tx, batch, Deferred::read_and_write)) {
+        Ok(released) => {
+            finish(dfs, batch, released);
+            return true;
+        }
+        Err(error) => error,
+    };
+    let mut is_whole = true;
+    for change in batch {
+        // Each attempt would wait for its timeout.
+        let outcome = if is_outage(last_error) {
+            change.report_lost(last_error);
+            Err(last_error)
+        } else {
+            alone(dfs, change)
+        };
+        is_whole &= outcome.is_ok();
+        last_error = outcome.err().unwrap_or(last_error);
+    }
+    is_whole
+}
+
+fn alone(dfs: &Dfs, change: &Deferred) -> Result<()> {
+    let released =
+        in_transaction(dfs, |tx| change.read_and_write(dfs, tx)).inspect_err(|error| change.report_lost(*error))?;
+    finish(dfs, std::slice::from_ref(change), vec![released]);
+    change.write_data(dfs, NO_TX).inspect_err(|error| (change.report)(Loss::Data, *error))
+}
+
+fn write_all(
+    dfs: &Dfs,
+    tx: TxRef,
+    batch: &[Deferred],
+    write_entry: fn(&Deferred, &Dfs, TxRef) -> Result<Released>,
+) -> Result<Vec<Released>> {
+    // The target of the first write leads, and checks by its last write whether a directory is crowded.
+    batch.iter().try_for_each(|change| change.write_data(dfs, tx))?;
+    let (new, existing): (Vec<_>, Vec<_>) = batch.iter().partition(|change| change.data().is_some());
+    existing.into_iter().chain(new).map(|change| write_entry(change, dfs, tx)).collect()
+}
+
+fn finish(dfs: &Dfs, batch: &[Deferred], released: Vec<Released>) {
+    released.into_iter().for_each(|released| released.settle(dfs));
+    for change in batch {
+        match change.outcome() {
+            Some(inode) => dfs.dentries.note(change.location.parent, &change.location.name, &inode),
+            None => dfs.dentries.forget(change.location.parent, &change.location.name),
+        }
+        if change.data().is_some() {
+            dfs.note_made(change.inode.oid);
+        }
+    }
+}
+
+fn is_outage(error: Errno) -> bool {
+    [Der::TIMEDOUT, Der::UNREACH].map(Errno::from).contains(&error)
+}
