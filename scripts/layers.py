@@ -83,7 +83,7 @@ LAYERS = {
         "background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog handles "
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots file_handles readdir answers "
-        "open_files setattr locking shutdown service"
+        "names open_files setattr locking shutdown service"
     ),
     "tools/dmg/src": "config log metrics size help context cmd cli",
     "tools/s3/src": "base auth store api server",

@@ -33,6 +33,7 @@ mod locking;
 mod locks;
 mod log;
 mod mount_helper;
+mod names;
 mod open_files;
 mod options;
 mod outage;

@@ -7,7 +7,6 @@ use crate::catalog::Item;
 use crate::coherence;
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type};
 use crate::data::Io;
-use crate::file_handles;
 use crate::files;
 use crate::handles::Handle;
 use crate::inodes::Inode;
@@ -16,22 +15,19 @@ use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
 use crate::locking::{self, Wish};
 use crate::locks::FLOCK_BYTE;
+use crate::names;
 use crate::open_files;
 use crate::outage::Wait;
 use crate::pages::{self, Occasion};
 use crate::readdir::{self, Name};
 use crate::reply::answered;
-use crate::revalidate::has_moved;
 use crate::rights::Use;
 use crate::setattr;
 use crate::snapshots;
 use crate::threads::Threads;
 use crate::tree::Content;
-use crate::views;
 use daos_dfs::errno;
 use daos_dfs::layout::entry;
-use daos_dfs::layout::location::Location;
-use daos_dfs::mount::dfs::Ids;
 use daos_dfs::mount::node::NodeKind;
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::locks::Lock;
@@ -118,40 +114,7 @@ impl Filesystem for Service {
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = name.as_bytes().to_vec();
-        self.serve(request, move |own, caller| {
-            answered!(reply, own.admit(caller, parent, Use::Read));
-            if name == b"." || name == b".." {
-                let number = if name == b"." { Ok(parent.0) } else { file_handles::parent_of(&own.tree, parent.0) };
-                let number = answered!(reply, number);
-                // It may be a long search, which must not use up the spare threads.
-                let own = own.clone();
-                return in_thread(move || own.lookup_number(caller.thread, number, reply));
-            }
-            if let Some((catalog, _)) = own.in_catalog(parent) {
-                return own.lookup_in_catalog(catalog, parent, &name, reply);
-            }
-            let parent = answered!(reply, own.tree.directory(parent.0));
-            if parent.volume.is_snapshot_directory() {
-                return own.reply_entry(snapshots::lookup(&own.tree, &parent, &name), reply);
-            }
-            let (found, missing) =
-                (own.tree.lookup(caller.thread, &parent, &name), parent.volume.caching().missing_names);
-            if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
-                return own.reply_entry(found, reply);
-            } else if views::is_reserved(&parent, &name) {
-                return own.reply_entry(snapshots::enter_directory(&own.tree, &parent), reply);
-            }
-            // In a directory that has moved, the call may have been sent back and may go on to make the name.
-            if !has_moved(&parent) {
-                own.tree.retries.found_nothing(caller.thread);
-            }
-            let missing = missing.max(parent.volume.promise_name(&Location::new(parent.node.oid, &name), None));
-            if missing.is_zero() {
-                return reply.error(Errno::ENOENT);
-            }
-            // An entry without a number: the kernel remembers that there is nothing.
-            reply.entry_with_ttls(&missing, &missing, &convert::attributes(0, &Stat::default()), GENERATION);
-        });
+        self.serve(request, move |own, caller| names::lookup(own, caller, parent, &name, reply));
     }
 
     fn forget(&self, _: &Request, number: INodeNo, references: u64) {
@@ -292,31 +255,12 @@ impl Filesystem for Service {
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.as_bytes().to_vec();
-        self.serve(request, move |own, caller| {
-            answered!(reply, own.admit(caller, parent, Use::Write));
-            let parent = answered!(reply, own.tree.directory(parent.0));
-            answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
-            own.tree.retries.finished(caller.thread);
-            answered!(reply, own.tree.remove(&parent, &name, false));
-            reply.ok();
-        });
+        self.serve(request, move |own, caller| names::unlink(own, caller, parent, &name, reply));
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.as_bytes().to_vec();
-        self.serve(request, move |own, caller| {
-            answered!(reply, own.admit(caller, parent, Use::Write));
-            let parent = answered!(reply, own.tree.directory(parent.0));
-            if parent.volume.is_snapshot_directory() {
-                let Some((uid, gid)) = caller.uid.zip(caller.gid) else { return reply.error(Errno::EPERM) };
-                answered!(reply, snapshots::destroy(&parent, &name, Ids { uid, gid }));
-                return reply.ok();
-            }
-            answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
-            own.tree.retries.finished(caller.thread);
-            answered!(reply, own.tree.remove(&parent, &name, true));
-            reply.ok();
-        });
+        self.serve(request, move |own, caller| names::rmdir(own, caller, parent, &name, reply));
     }
 
     fn rename(
