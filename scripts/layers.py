@@ -82,7 +82,7 @@ LAYERS = {
         "options caching convert reply signals outage truncation extension lock_flags lock_holders "
         "background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog handles "
-        "kernel revalidate views coherence locks write_back tree data files ioctl snapshots file_handles readdir answers "
+        "kernel revalidate views coherence locks write_back tree deferred data files ioctl snapshots file_handles readdir answers "
         "names open_files setattr locking shutdown service"
     ),
     "tools/dmg/src": "config log metrics size help context cmd cli",

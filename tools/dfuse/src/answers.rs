@@ -4,6 +4,7 @@ use crate::catalog::{Catalog, Found, Item};
 use crate::coherence;
 use crate::convert;
 use crate::data::Data;
+use crate::deferred::Deferring;
 use crate::file_handles::FileHandles;
 use crate::files;
 use crate::handles::{Handle, Handles};
@@ -119,6 +120,11 @@ impl Answers {
     pub fn handle_for_io(&self, caller: Caller, number: FileHandle) -> errno::Result<Arc<Handle>> {
         let handle = self.handles.get(number.0)?;
         self.desk.check(number.0, &handle, caller.thread).map(|()| handle)
+    }
+
+    /// The calls that may be deferred.
+    pub fn deferring(&self) -> Deferring<'_> {
+        Deferring { tree: &self.tree, write_back: &self.write_back }
     }
 
     /// The pool or label that a number stands for.

@@ -63,6 +63,10 @@ pub fn attributes(
             Answer::Cached | Answer::Uncached => {}
         }
     }
+    if let Some(change) = inode.known().deferred_change.filter(|change| stat.object_epoch <= change.after) {
+        stat.mtime = change.time;
+        stat.ctime = stat.ctime.max(change.time);
+    }
     let mut told = convert::attributes(inode.number, &stat);
     if inode.volume.is_snapshot_directory() {
         // The ACLs say who may make and destroy snapshots, so the kernel has to let everybody ask.

@@ -129,7 +129,7 @@ impl Data {
     pub fn read(&self, request: Io, size: usize, reply: ReplyData) {
         let inode = request.handle.inode.clone();
         inode.known().pages.begin_read(request.path);
-        self.write_back.flush(&inode);
+        self.write_back.flush_contents(&inode);
         let _blocked = match self.transfers.lane() {
             Lane::Here(blocked) => blocked,
             Lane::Queued(queue) => {

@@ -29,6 +29,8 @@ const RESERVED_PREFIX: &[u8] = b"user.dfuse";
 /// The attribute that holds an SELinux label. A FUSE mount has one label for all its files, so a file without the attribute answers that
 /// labels aren't supported; `ls -l` then stops asking for each.
 const SELINUX: &[u8] = b"security.selinux";
+/// The kernel asks for it before each write and chown.
+const CAPABILITY: &[u8] = b"security.capability";
 /// See [`refresh_mode`].
 const MODE_TIME: Duration = Duration::from_secs(1);
 
@@ -42,6 +44,7 @@ pub fn stat(inode: &Inode) -> Result<Stat> {
     if let Some(last) = Some(inode.stat()).filter(|last| removed::is_final(node, last)) {
         return Ok(last);
     }
+    inode.commit_entry();
     let stat = match attr::stat_node(dfs, node) {
         Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Stat { links: 0, ..inode.stat() },
         Err(Errno(libc::ENOENT)) if matches!(node.kind, NodeKind::File(_)) => {
@@ -64,6 +67,7 @@ fn is_removed_here(inode: &Inode) -> bool {
 /// # Errors
 /// EPERM; ESTALE: another client has removed or replaced it.
 pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
+    inode.volume.commit_deferred();
     let stat = match setattr::change(&inode.volume.dfs, &inode.node, change) {
         // A removed directory or FIFO has nothing but what is remembered here.
         Err(Errno(libc::ENOENT)) if is_removed_here(inode) && change.size.is_none() => changed_in_memory(inode, change),
@@ -98,9 +102,10 @@ pub fn truncate_at_open(inode: &Inode) -> Result<()> {
 /// What reading the entry gives.
 pub fn refresh_mode(inode: &Inode) -> Result<()> {
     let (dfs, node) = (&inode.volume.dfs, &inode.node);
-    if inode.known().mode_read.is_some_and(|at| at.elapsed() < MODE_TIME) {
+    if inode.size_if_new().is_some() || inode.known().mode_read.is_some_and(|at| at.elapsed() < MODE_TIME) {
         return Ok(());
     }
+    inode.commit_entry();
     let found = match attr::inode_of(dfs, node) {
         // The write finds out what has become of it.
         Err(Errno(libc::ENOENT)) => return Ok(()),
@@ -153,6 +158,7 @@ pub fn without_privileges(mode: u32) -> u32 {
 /// # Errors
 /// ESTALE.
 pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
+    inode.commit_entry();
     let (before, caching) = (inode.known().clone(), inode.volume.caching());
     if caching.names.is_zero() && caching.attributes.is_zero() && before.standing == Standing::Named {
         // The kernel has just looked it up.
@@ -249,6 +255,9 @@ pub fn open_unnamed(inode: Arc<Inode>, flags: i32) -> Handle {
 /// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: a missing SELinux label, or
 /// `user.daos` of a view.
 pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
+    if name != CAPABILITY {
+        inode.commit_entry();
+    }
     if name == mount_system::XATTR.to_bytes() {
         return mount_system::describe();
     } else if inode.is_container_root() && name == links::XATTR {
@@ -256,7 +265,7 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
         let is_view = inode.volume.is_view();
         return if is_view { Errno::err(libc::EOPNOTSUPP) } else { Ok(inode.volume.link_value().into_bytes()) };
     }
-    if inode.volume.is_snapshot_directory() {
+    if inode.volume.is_snapshot_directory() || inode.size_if_new().is_some() && name == CAPABILITY {
         return Errno::err(libc::ENODATA);
     } else if let Some(which) = Which::of_xattr(name) {
         return acl_of(inode, which)?.ok_or(Errno(libc::ENODATA));
@@ -265,7 +274,7 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     let size = match even_if_removed(inode, || xattr::get(&inode.volume.dfs, &inode.node, name, &mut value)) {
         Err(Errno(libc::ENODATA)) if name == SELINUX => return Errno::err(libc::EOPNOTSUPP),
         // The kernel asks before it truncates or writes, and those find out what has become of the file.
-        Err(Errno(libc::ENOENT)) if name == b"security.capability" => return Errno::err(libc::ENODATA),
+        Err(Errno(libc::ENOENT)) if name == CAPABILITY => return Errno::err(libc::ENODATA),
         size => size.map_err(|error| no_xattr(inode, error))?,
     };
     value.truncate(size);
@@ -308,6 +317,7 @@ pub fn xattr_names(tree: &Tree, thread: u32, inode: &Inode) -> Result<Vec<u8>> {
     if inode.volume.is_snapshot_directory() {
         return Ok(Vec::new());
     }
+    inode.commit_entry();
     inode.known().listed_by = Some(thread).filter(|thread| *thread != 0);
     let mut names = match even_if_removed(inode, || xattr::list(&inode.volume.dfs, &inode.node))
         .map_err(|error| no_xattr(inode, error))
@@ -327,6 +337,7 @@ pub fn xattr_names(tree: &Tree, thread: u32, inode: &Inode) -> Result<Vec<u8>> {
 /// # Errors
 /// ENODATA, ESTALE; EPERM: a reserved name.
 pub fn remove_xattr(inode: &Inode, name: &[u8]) -> Result<()> {
+    inode.volume.commit_deferred();
     if is_reserved(inode, name) {
         return Errno::err(libc::EPERM);
     } else if let Some(which) = Which::of_xattr(name) {
@@ -351,6 +362,7 @@ fn no_xattr(inode: &Inode, error: Errno) -> Errno {
 /// # Errors
 /// As setxattr(2) and [`links::check_new`]; EPERM: a reserved name, or `user.daos` that is being copied from a root.
 pub fn set_xattr(thread: u32, is_root: bool, inode: &Inode, name: &[u8], value: &[u8], how: i32) -> Result<()> {
+    inode.volume.commit_deferred();
     let is_link = name == links::XATTR && inode.is_directory();
     if let Some(which) = Which::of_xattr(name) {
         let is_outsider = !is_root && is_outside_group(thread, inode.stat().gid);

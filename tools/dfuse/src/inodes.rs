@@ -17,7 +17,8 @@ use crate::routes::Route;
 use crate::truncation::Truncations;
 use crate::volume::Volume;
 use daos_api::Generation;
-use daos_common::ObjectId;
+use daos_common::{Epoch, ObjectId};
+use daos_dfs::layout::entry::Time;
 use daos_dfs::layout::location::Location;
 use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr::Stat;
@@ -100,8 +101,18 @@ pub struct Known {
     pub created_by: Option<u32>,
     /// The thread that last listed its extended attributes.
     pub listed_by: Option<u32>,
+    /// Of a directory: its last change of names that was deferred.
+    pub deferred_change: Option<DeferredChange>,
     /// Open handles.
     pub opens: usize,
+}
+
+/// The times that a directory shows until a change is committed.
+#[derive(Clone, Copy, Debug)]
+pub struct DeferredChange {
+    /// The directory's last committed change before it.
+    pub after: Epoch,
+    pub time: Time,
 }
 
 /// What a mount has done to the name of an inode.
@@ -131,6 +142,21 @@ impl Inode {
     /// Notes an answer or notification that overtakes the requests under way ([`crate::short_reads`]).
     pub fn note_attribute_update(&self) {
         self.known().pages.short_reads.note_update(Wait::current().thread());
+    }
+
+    /// Its size, if its creation is still deferred.
+    pub fn size_if_new(&self) -> Option<usize> {
+        self.volume.deferred.size_if_new(self.node.oid)
+    }
+
+    /// Has to come before its entry is read.
+    pub fn commit_entry(&self) {
+        self.volume.deferred.commit_entry_of(&self.volume.dfs, self.node.oid);
+    }
+
+    /// Has to come before a directory is listed; whether anything was deferred in it.
+    pub fn commit_entries(&self) -> bool {
+        self.volume.deferred.commit_entries_in(&self.volume.dfs, self.node.oid)
     }
 
     /// As [`Known::route`].
@@ -393,6 +419,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         mode_read: None,
         created_by: None,
         listed_by: None,
+        deferred_change: None,
         opens: 0,
     };
     Arc::new(Inode {

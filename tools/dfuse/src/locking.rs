@@ -35,7 +35,10 @@ pub fn answer(
     if !lock.exclusive {
         write_pages(own, &inode, lock, thread);
     }
+    inode.volume.commit_deferred();
     own.write_back.flush(&inode);
+    // Others would lock the file that has its name.
+    answered!(reply, inode.pending.check_created());
     if inode.volume.dfs.writable && own.write_back.serve(&inode.volume) {
         inode.volume.locks.allow_delegation();
     }

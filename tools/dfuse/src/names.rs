@@ -16,6 +16,7 @@ use std::sync::Arc;
 pub fn lookup(own: &Arc<Answers>, caller: Caller, parent: INodeNo, name: &[u8], reply: ReplyEntry) {
     answered!(reply, own.admit(caller, parent, Use::Read));
     if name == b"." || name == b".." {
+        own.write_back.commit_all();
         let number = if name == b"." { Ok(parent.0) } else { file_handles::parent_of(&own.tree, parent.0) };
         let number = answered!(reply, number);
         // It may be a long search, which must not use up the spare threads.
@@ -52,7 +53,7 @@ pub fn unlink(own: &Answers, caller: Caller, parent: INodeNo, name: &[u8], reply
     let parent = answered!(reply, own.tree.directory(parent.0));
     answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
     own.tree.retries.finished(caller.thread);
-    answered!(reply, own.tree.remove(&parent, name, false));
+    answered!(reply, own.deferring().unlink(&parent, name));
     reply.ok();
 }
 
@@ -66,6 +67,6 @@ pub fn rmdir(own: &Answers, caller: Caller, parent: INodeNo, name: &[u8], reply:
     }
     answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
     own.tree.retries.finished(caller.thread);
-    answered!(reply, own.tree.remove(&parent, name, true));
+    answered!(reply, own.deferring().remove_directory(&parent, name));
     reply.ok();
 }

@@ -67,7 +67,8 @@ pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
         });
     }
     // Gathered writes are sent first, which can't wait in an event queue.
-    let blocked = io.handle.inode.pending.is_used().then(|| own.threads.block());
+    let blocked =
+        (io.handle.inode.pending.is_used() || io.handle.inode.size_if_new().is_some()).then(|| own.threads.block());
     if let Some(None) = blocked {
         let answers = own.clone();
         return own.threads.for_pages().hand_over(move || answers.data.read(io, size as usize, reply));

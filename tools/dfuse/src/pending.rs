@@ -2,8 +2,8 @@
 
 use daos_dfs::errno::Errno;
 use daos_dfs::ops::gather::Gathered;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
 /// What is held back of one file.
@@ -15,6 +15,12 @@ pub struct Pending {
     is_used: AtomicBool,
     /// Flushes that have failed.
     failures: AtomicU64,
+    /// The errno value of the last of them.
+    last_error: AtomicI32,
+    /// Why its deferred creation has failed.
+    pub not_created: OnceLock<Errno>,
+    /// Why a deferred change of its attributes, or of an entry in it, has failed; until an fsync has told that.
+    pub lost_change: Mutex<Option<Errno>>,
 }
 
 /// The writes of [`Pending`].
@@ -26,8 +32,6 @@ pub struct State {
     pub last_gathered: Option<Instant>,
     /// Writes to the file so far, gathered or not.
     pub writes: u32,
-    /// Why the last flush that failed did.
-    pub last_error: Option<Errno>,
 }
 
 impl Pending {
@@ -41,13 +45,25 @@ impl Pending {
         self.is_used.store(true, Ordering::Release);
     }
 
+    /// # Errors
+    /// That of its deferred creation.
+    pub fn check_created(&self) -> Result<(), Errno> {
+        self.not_created.get().copied().map_or(Ok(()), Err)
+    }
+
     /// Flushes that have failed so far.
     pub fn failures(&self) -> u64 {
         self.failures.load(Ordering::Acquire)
     }
 
+    /// Why the last of them did.
+    pub fn last_error(&self) -> Errno {
+        Errno(self.last_error.load(Ordering::Relaxed))
+    }
+
     /// Counts a flush that has failed.
-    pub fn count_failure(&self) {
+    pub fn count_failure(&self, error: Errno) {
+        self.last_error.store(error.0, Ordering::Relaxed);
         self.failures.fetch_add(1, Ordering::AcqRel);
     }
 }

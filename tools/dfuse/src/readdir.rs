@@ -175,6 +175,7 @@ fn begin<'a>(
     position: u64,
     add: &mut Add<'_>,
 ) -> Option<std::sync::MutexGuard<'a, Listing>> {
+    handle.inode.commit_entries();
     let mut listing = locked(&handle.listing);
     if position == 0 {
         *listing = Listing::default();

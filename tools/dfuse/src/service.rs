@@ -132,7 +132,7 @@ impl Filesystem for Service {
                 answered!(reply, own.admit(caller, number, Use::Read));
             }
             let asked = inode.known().pages.mark();
-            if inode.known().created_by.take() == Some(caller.thread) {
+            if inode.known().created_by.take() == Some(caller.thread) || inode.size_if_new() == Some(0) {
                 return own.reply_attributes(&inode, inode.stat(), asked, Occasion::Look, Duration::ZERO, reply);
             }
             // A handle comes along before reads and writes of cached pages, and not for fstat(2).
@@ -325,8 +325,9 @@ impl Filesystem for Service {
             answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory_to_fill(caller.thread, parent.0));
             let mode = answered!(reply, files::without_umask(&parent, mode, umask));
-            let inode =
-                answered!(reply, files::create(&own.tree, caller.thread, (&parent, &name), (mode, flags), ids(owner)));
+            let create = || files::create(&own.tree, caller.thread, (&parent, &name), (mode, flags), ids(owner));
+            let deferred = own.deferring().create(&parent, &name, mode, flags, ids(owner));
+            let inode = answered!(reply, deferred.map_or_else(create, Ok));
             own.reply_created(Some(caller.thread), Handle::new(inode, flags), flags, reply);
         });
     }
@@ -389,7 +390,7 @@ impl Filesystem for Service {
     fn flush(&self, request: &Request, _: INodeNo, number: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
         self.serve(request, move |own, _| {
             let handle = answered!(reply, own.handles.get(number.0));
-            let written = own.write_back.sync(&handle);
+            let written = own.write_back.close(&handle);
             answered!(reply, own.desk.flush(&handle.inode, number.0, owner.0));
             answered!(reply, if handle.is_writable { written } else { Ok(()) });
             reply.ok();
@@ -408,9 +409,8 @@ impl Filesystem for Service {
         });
     }
 
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        // As `fsync`.
-        reply.error(Errno::ENOSYS);
+    fn fsyncdir(&self, request: &Request, number: INodeNo, handle: FileHandle, only_data: bool, reply: ReplyEmpty) {
+        if handle == NO_HANDLE { reply.ok() } else { self.fsync(request, number, handle, only_data, reply) }
     }
 
     fn release(
@@ -425,7 +425,7 @@ impl Filesystem for Service {
     ) {
         self.serve(request, move |own, _| {
             if let Some(closed) = own.handles.remove(handle.0) {
-                own.write_back.flush(&closed.inode);
+                own.write_back.flush_contents(&closed.inode);
                 answered!(reply, own.desk.release(&closed.inode, handle.0));
             }
             reply.ok();
@@ -441,6 +441,10 @@ impl Filesystem for Service {
             let inode = answered!(reply, own.tree.directory(number.0));
             answered!(reply, own.tree.checking_directory(caller.thread, &inode, || Ok(())));
             own.tree.retries.finished(caller.thread);
+            if inode.commit_entries() {
+                // Its times have changed, which must not seem to happen while it is read.
+                own.tree.kernel.drop_attributes(&inode);
+            }
             reply.opened(FileHandle(own.handles.insert(Handle::new(inode, flags.0))), FopenFlags::empty());
         });
     }
@@ -669,6 +673,7 @@ impl Filesystem for Service {
                 own.tree.kernel.drop_attributes(&inode);
             }
             own.write_back.flush(&inode);
+            inode.volume.commit_deferred();
             let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length);
             inode.known().pages.outdate();
             inode.known().pages.short_reads.forget_versions();

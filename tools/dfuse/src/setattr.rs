@@ -36,7 +36,7 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     }
     let is_retry = own.tree.retries.has_found(caller.thread, &inode);
     own.tree.retries.finished(caller.thread);
-    own.write_back.flush(&inode);
+    own.write_back.flush_gathered(&inode);
     let stat = inode.stat();
     let now = stat.mode;
     // chown(-1, -1) drops set-id bits too, and comes without any field. The kernel doesn't check who calls it.
@@ -60,7 +60,9 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     let _truncation = size.map(|_| inode.truncations.begin(caller.thread));
     let asked = inode.known().pages.mark();
     let change = Change { mode, mtime, size, uid, gid, touch: size.is_none() };
-    let stat = match files::change(&inode, change) {
+    let deferred = own.deferring().change(&inode, change);
+    answered!(reply, inode.pending.check_created());
+    let stat = match deferred.map_or_else(|| files::change(&inode, change), Ok) {
         changed if size.is_some() => answered!(reply, changed),
         // It had its name during this call, so the change counts as made just before its removal.
         Err(errno::Errno(libc::ESTALE)) if is_retry => files::changed_in_memory(&inode, change),

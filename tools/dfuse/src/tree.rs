@@ -240,6 +240,7 @@ impl Tree {
     fn lookup_once(&self, thread: u32, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
         check_length(name)?;
         let volume = &parent.volume;
+        volume.deferred.commit_name(&volume.dfs, parent.node.oid, name);
         let look =
             || lookup::lookup_in_with_stat(&volume.dfs, &parent.node, name, volume.open_flags() | libc::O_NOFOLLOW);
         let (found, is_stale) = beside_directory_check(parent, look)?;
@@ -330,6 +331,7 @@ impl Tree {
     pub fn make(&self, parent: &Inode, name: &[u8], mode: u32, owner: Ids, content: Content<'_>) -> Result<Arc<Inode>> {
         check_length(name)?;
         let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
+        volume.commit_deferred();
         let (node, inode) = match content {
             Content::Device(number) if ![libc::S_IFREG, libc::S_IFDIR].contains(&(mode & libc::S_IFMT)) => {
                 open::make_special(&volume.dfs, &parent.node, name, mode, number.into(), owner)?
@@ -351,6 +353,7 @@ impl Tree {
     pub fn make_unnamed(&self, parent: &Inode, mode: u32, owner: Ids) -> Result<Arc<Inode>> {
         parent.volume.check_changeable()?;
         let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
+        volume.commit_deferred();
         let (node, inode) = open::make_unnamed(&volume.dfs, &parent.node, mode, owner)?;
         Ok(self.inodes.remember(volume, parent.route(), node, attr::of_new(&volume.dfs, &inode)))
     }
@@ -370,14 +373,20 @@ impl Tree {
                 false => Errno::err(libc::ENOTDIR),
             }
         })?;
-        self.lost_name(parent, oid);
-        // A container whose link is removed is about to be destroyed, which an open handle would prevent.
-        let linked = self.links.reached_by((volume.salt, oid));
-        linked.iter().filter(|it| self.inodes.count_routes(it) <= 1).for_each(|it| self.inodes.drop_volume(it));
+        self.note_removed(parent, oid);
         Ok(())
     }
 
-    fn may_lose_name(&self, parent: &Inode, oid: ObjectId) {
+    /// Notes that this mount has removed a name of an object.
+    pub fn note_removed(&self, parent: &Inode, oid: ObjectId) {
+        self.lost_name(parent, oid);
+        // A container whose link is removed is about to be destroyed, which an open handle would prevent.
+        let linked = self.links.reached_by((parent.volume.salt, oid));
+        linked.iter().filter(|it| self.inodes.count_routes(it) <= 1).for_each(|it| self.inodes.drop_volume(it));
+    }
+
+    /// Notes that this mount is about to remove or replace a name of an object.
+    pub fn may_lose_name(&self, parent: &Inode, oid: ObjectId) {
         if let Some(inode) = self.inodes.find(parent, oid) {
             inode.known().standing = Standing::MaybeRemoved;
         }
@@ -397,6 +406,7 @@ impl Tree {
         check_changeable(from.0, from.1)?;
         check_changeable(to.0, to.1)?;
         let volume = same_volume(from.0, to.0)?;
+        volume.commit_deferred();
         let (old, new) = ((&from.0.node, from.1), (&to.0.node, to.1));
         if from.0.route() != to.0.route() && (is_directory(from.0, from.1)? || is_directory(to.0, to.1)?) {
             return Errno::err(libc::EXDEV);
@@ -451,6 +461,7 @@ impl Tree {
     pub fn link(&self, inode: &Inode, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
         check_length(name)?;
         let (volume, node) = (same_volume(inode, parent)?, &inode.node);
+        volume.commit_deferred();
         daos_dfs::inode::links::link_unnamed(&volume.dfs, node, &parent.node, name)?;
         let (stat, linked) =
             (attr::stat_node(&volume.dfs, node).map_err(stale)?, node.duplicate(&volume.dfs, node.flags)?);
@@ -490,7 +501,7 @@ fn same_volume<'a>(one: &'a Inode, other: &Inode) -> Result<&'a Arc<Volume>> {
 }
 
 /// Mode and owner of a new entry: a set-group-id directory hands down its group, and to directories that bit.
-fn inherited(parent: &Inode, mode: u32, owner: Ids) -> (u32, Ids) {
+pub fn inherited(parent: &Inode, mode: u32, owner: Ids) -> (u32, Ids) {
     let above = parent.stat();
     if above.mode & libc::S_ISGID == 0 {
         return (mode, owner);
@@ -499,7 +510,7 @@ fn inherited(parent: &Inode, mode: u32, owner: Ids) -> (u32, Ids) {
 }
 
 /// Checks a name that is to be removed, moved or replaced.
-fn check_changeable(parent: &Inode, name: &[u8]) -> Result<()> {
+pub fn check_changeable(parent: &Inode, name: &[u8]) -> Result<()> {
     check_length(name)?;
     parent.volume.check_changeable()?;
     views::check_not_directory(parent, name)

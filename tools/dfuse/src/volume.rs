@@ -6,6 +6,7 @@ use crate::caching::Caching;
 use crate::claims::Claims;
 use crate::lock_access::LockAccess;
 use crate::log::log;
+use crate::outage::Wait;
 use crate::queues::LazyQueue;
 use crate::recalls::Recalls;
 use crate::routes::Routes;
@@ -19,6 +20,7 @@ use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::location::Location;
 use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
 use daos_dfs::mount::dfs::{Dfs, Moment};
+use daos_dfs::ops::deferred::Queue;
 use daos_dfs::ops::locks::Locks;
 use daos_dfs::ops::space::PoolSpace;
 use daos_dfs::ops::{promise, space};
@@ -63,6 +65,8 @@ pub struct Volume {
     pub dfs: Connection,
     /// The locks that are held through this mount.
     pub locks: Locks,
+    /// Changes of names and attributes that are yet to be committed.
+    pub deferred: Queue,
     /// Its files that are in use.
     pub claims: Arc<Claims>,
     /// UUID of the pool.
@@ -174,6 +178,10 @@ impl Volume {
             dfs,
             caching,
             locks: Locks::default(),
+            deferred: Queue::new(|commit| {
+                let _scope = Wait::OF_MOUNT.enter();
+                commit();
+            }),
             pool,
             id: Uuid::new_v4().as_u64_pair().0,
             salt,
@@ -197,6 +205,11 @@ impl Volume {
             missing_names: Duration::ZERO,
             ..self.caching
         }
+    }
+
+    /// Has to come before each change that isn't deferred.
+    pub fn commit_deferred(&self) {
+        self.deferred.commit(&self.dfs);
     }
 
     /// The file system through which its locks are stored.
@@ -335,6 +348,7 @@ impl Volume {
 
 impl Drop for Volume {
     fn drop(&mut self) {
+        self.commit_deferred();
         self.claims.close();
         if let Err(Errno(errno)) = self.locks.end(self.lock_store()) {
             log!("ending the session of locks: {}", std::io::Error::from_raw_os_error(errno));

@@ -1,7 +1,8 @@
 //! `--enable-wb-cache`: which writes are gathered ([`daos_dfs::ops::gather`]), when they are sent, and who hears of an error.
 //!
 //! They are sent before any other use of the file through this mount, and by one thread when their lease is recalled or about to end.
-//! That thread also sends them when their writer pauses, and stores the lock tables that are due.
+//! That thread also sends them when their writer pauses, and does the same for [deferred changes](crate::deferred). It stores the lock
+//! tables that are due, too.
 //!
 //! An error is told once through each handle, by its next write, fsync or close.
 
@@ -15,7 +16,7 @@ use crate::sync::locked;
 use crate::volume::Volume;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::layout::ids::TYPE_FILE;
+use daos_dfs::layout::ids::{TYPE_DIRECTORY, TYPE_FILE};
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::gather::{Gathered, Position};
@@ -38,7 +39,7 @@ const IDLE_TIME: Duration = Duration::from_millis(10);
 enum Event {
     /// The exclusive lease on an object has to be returned.
     Due(Weak<Volume>, ObjectId),
-    /// A file has got its first gathered write since it was last sent.
+    /// A file has got its first gathered write since it was last sent, or a change was deferred.
     Gathering,
 }
 
@@ -50,6 +51,10 @@ pub struct WriteBack {
     kernel: Kernel,
     /// Those that may have an exclusive lease, by volume and object.
     files: Mutex<HashMap<(u64, ObjectId), Weak<Inode>>>,
+    /// Those that may have deferred changes, by their IDs.
+    volumes: Mutex<HashMap<u64, Weak<Volume>>>,
+    /// The thread is going to look at them.
+    is_timer_set: AtomicBool,
     events: mpsc::Sender<Event>,
 }
 
@@ -60,8 +65,15 @@ impl WriteBack {
     /// What starting gives.
     pub fn start(is_enabled: bool, kernel: Kernel) -> std::io::Result<Arc<WriteBack>> {
         let (events, told) = mpsc::channel();
-        let write_back =
-            Arc::new(WriteBack { is_enabled, is_stopped: false.into(), kernel, files: Mutex::default(), events });
+        let write_back = Arc::new(WriteBack {
+            is_enabled,
+            is_stopped: false.into(),
+            kernel,
+            files: Mutex::default(),
+            volumes: Mutex::default(),
+            is_timer_set: false.into(),
+            events,
+        });
         let own = Arc::downgrade(&write_back);
         std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
             let mut timeout = Duration::MAX;
@@ -76,7 +88,7 @@ impl WriteBack {
                         Duration::ZERO
                     }
                     Ok(Event::Gathering) => Duration::ZERO,
-                    Err(_) => own.flush_idle(),
+                    Err(_) => own.commit_idle().min(own.flush_idle()),
                 };
             }
         })?;
@@ -98,6 +110,43 @@ impl WriteBack {
         true
     }
 
+    /// Has `defer` try to defer a change, if the mount may. Otherwise the earlier ones are committed, and the caller makes this one.
+    pub fn defer<T>(&self, volume: &Arc<Volume>, defer: impl FnOnce() -> Option<T>) -> Option<T> {
+        // The kernel's locks don't keep the calls on two routes apart.
+        let is_wanted = self.is_enabled && !volume.routes.are_several_used() && self.serve(volume);
+        if is_wanted {
+            locked(&self.volumes).entry(volume.id).or_insert_with(|| Arc::downgrade(volume));
+        }
+        let deferred = (is_wanted && !self.is_stopped.load(Ordering::SeqCst)).then(defer).flatten();
+        if deferred.is_none() {
+            volume.commit_deferred();
+        } else if !self.is_timer_set.swap(true, Ordering::SeqCst) {
+            let _ = self.events.send(Event::Gathering);
+        }
+        deferred
+    }
+
+    /// Commits where changes have paused; the time until the next commit may be due.
+    fn commit_idle(&self) -> Duration {
+        self.is_timer_set.store(false, Ordering::SeqCst);
+        let mut next = Duration::MAX;
+        for volume in self.volumes() {
+            match volume.deferred.idle_time() {
+                Some(idle) if idle >= IDLE_TIME => volume.commit_deferred(),
+                Some(idle) => next = next.min(IDLE_TIME - idle),
+                None => {}
+            }
+        }
+        self.is_timer_set.fetch_or(next != Duration::MAX, Ordering::SeqCst);
+        next
+    }
+
+    fn volumes(&self) -> Vec<Arc<Volume>> {
+        let mut volumes = locked(&self.volumes);
+        volumes.retain(|_, volume| volume.strong_count() > 0);
+        volumes.values().filter_map(Weak::upgrade).collect()
+    }
+
     /// Gathers a write if it may and can. Otherwise it sends the earlier ones, and the caller has to send this one.
     ///
     /// # Errors
@@ -109,6 +158,10 @@ impl WriteBack {
         }
         let mut state = locked(&inode.pending.state);
         state.writes = state.writes.saturating_add(1);
+        if matches!(position, Position::At(offset) if may_wait && volume.deferred.write(inode.node.oid, offset, data)) {
+            return Ok(true);
+        }
+        volume.commit_deferred();
         let is_wanted = may_wait
             && data.len() <= WRITE_MAX_BYTES
             && state.writes > FIRST_WRITES
@@ -119,7 +172,7 @@ impl WriteBack {
         if !is_wanted || !state.gathered.has_space_for(position, data.len()) {
             self.send(inode, &mut state, Gathered::flush);
         }
-        check(handle, &state)?;
+        check(handle)?;
         if is_wanted {
             inode.pending.mark_used();
         }
@@ -132,27 +185,61 @@ impl WriteBack {
             return Ok(true);
         }
         self.send(inode, &mut state, Gathered::flush);
-        check(handle, &state).map(|()| false)
+        check(handle).map(|()| false)
+    }
+
+    /// Stores all that is held back of a file.
+    pub fn flush(&self, inode: &Arc<Inode>) {
+        inode.commit_entry();
+        self.flush_gathered(inode);
+    }
+
+    /// Stores a file's contents. Changes of its attributes may stay deferred.
+    pub fn flush_contents(&self, inode: &Arc<Inode>) {
+        if inode.size_if_new().is_some() {
+            inode.commit_entry();
+        }
+        self.flush_gathered(inode);
     }
 
     /// Sends what is gathered of a file.
-    pub fn flush(&self, inode: &Arc<Inode>) {
+    pub fn flush_gathered(&self, inode: &Arc<Inode>) {
         if inode.pending.is_used() {
             self.send(inode, &mut locked(&inode.pending.state), Gathered::flush);
         }
     }
 
-    /// As [`WriteBack::flush`], for fsync and close.
+    /// As [`WriteBack::flush_contents`], for close.
     ///
     /// # Errors
     /// That of a write which has failed since this handle last heard of one.
-    pub fn sync(&self, handle: &Handle) -> Result<()> {
-        self.flush(&handle.inode);
-        check(handle, &locked(&handle.inode.pending.state))
+    pub fn close(&self, handle: &Handle) -> Result<()> {
+        let has_lockers = handle.inode.known().has_lockers;
+        if has_lockers {
+            handle.inode.volume.commit_deferred();
+        }
+        self.flush_contents(&handle.inode);
+        check(handle)
     }
 
-    /// Sends what is gathered of all files.
+    /// Stores a file's contents and all deferred changes of its container.
+    ///
+    /// # Errors
+    /// As [`WriteBack::close`]; that of a deferred change of this file, or in this directory.
+    pub fn sync(&self, handle: &Handle) -> Result<()> {
+        handle.inode.volume.commit_deferred();
+        self.close(handle)?;
+        locked(&handle.inode.pending.lost_change).take().map_or(Ok(()), Err)
+    }
+
+    /// Commits the deferred changes of all containers.
+    pub fn commit_all(&self) {
+        self.volumes().iter().for_each(|volume| volume.commit_deferred());
+    }
+
+    /// Stores all that is held back.
     pub fn flush_all(&self) {
+        self.commit_all();
         let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
         files.iter().for_each(|inode| self.send(inode, &mut locked(&inode.pending.state), Gathered::flush));
     }
@@ -179,6 +266,7 @@ impl WriteBack {
     /// Sends all, and gathers nothing from now on.
     pub fn stop(&self) {
         self.is_stopped.store(true, Ordering::SeqCst);
+        self.volumes().iter().for_each(|volume| volume.deferred.stop(&volume.dfs));
         self.flush_all();
     }
 
@@ -213,6 +301,10 @@ impl WriteBack {
             }
             // Meanwhile it can't be noted, and so not be written.
             None if oid.type_byte() == TYPE_FILE => volume.dfs.cont.return_due(oid).map_err(Errno::from),
+            None if oid.type_byte() == TYPE_DIRECTORY => {
+                drop(files);
+                volume.deferred.give_back(&volume.dfs, oid)
+            }
             None => {
                 drop(files);
                 volume.locks.give_back(&volume.dfs, oid)
@@ -225,18 +317,29 @@ impl WriteBack {
 
     fn send(&self, inode: &Arc<Inode>, state: &mut State, how: fn(&mut Gathered, &Dfs, &Node) -> Result<()>) {
         let _scope = inode.wait_of_write(Wait::OF_MOUNT).enter();
-        let Err(error) = how(&mut state.gathered, &inode.volume.dfs, &inode.node) else { return };
-        let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
-        log!("gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
-        state.last_error = Some(error);
-        inode.pending.count_failure();
-        // The kernel's pages have what the file hasn't.
-        let (kernel, inode) = (self.kernel.clone(), inode.clone());
-        in_thread(move || _ = kernel.drop_pages(&inode));
+        if let Err(error) = how(&mut state.gathered, &inode.volume.dfs, &inode.node) {
+            note_lost_writes(&self.kernel, inode, error);
+        }
     }
 }
 
-fn check(handle: &Handle, state: &State) -> Result<()> {
-    let failures = handle.inode.pending.failures();
-    state.last_error.filter(|_| handle.failures_told.swap(failures, Ordering::AcqRel) != failures).map_or(Ok(()), Err)
+/// Has the handles of a file hear that writes have failed after they had returned.
+pub fn note_lost_writes(kernel: &Kernel, inode: &Arc<Inode>, error: Errno) {
+    let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
+    log!("gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
+    inode.pending.count_failure(error);
+    // The kernel's pages have what the file hasn't.
+    let (kernel, inode) = (kernel.clone(), inode.clone());
+    in_thread(move || _ = kernel.drop_pages(&inode));
+}
+
+fn check(handle: &Handle) -> Result<()> {
+    let pending = &handle.inode.pending;
+    pending.check_created()?;
+    let failures = pending.failures();
+    if handle.failures_told.fetch_max(failures, Ordering::AcqRel) < failures {
+        Err(pending.last_error())
+    } else {
+        Ok(())
+    }
 }
