@@ -22,6 +22,7 @@ mod files;
 mod forgotten;
 mod handle_file;
 mod handles;
+mod in_flight;
 mod inodes;
 mod ioctl;
 mod kernel;

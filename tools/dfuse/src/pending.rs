@@ -1,5 +1,6 @@
 //! A file's gathered writes that are not sent yet, and their failures. [`crate::write_back`] decides when they are sent.
 
+use crate::in_flight::InFlight;
 use daos_dfs::errno::Errno;
 use daos_dfs::ops::gather::Gathered;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
@@ -11,6 +12,8 @@ use std::time::Instant;
 pub struct Pending {
     /// Locked while they are added to or sent.
     pub state: Mutex<State>,
+    /// Those that were gathered before. Only the holder of `state` adds to them.
+    pub in_flight: InFlight,
     /// Writes have been gathered at some time.
     is_used: AtomicBool,
     /// Flushes that have failed.

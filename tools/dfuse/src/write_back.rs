@@ -6,12 +6,14 @@
 //!
 //! An error is told once through each handle, by its next write, fsync or close.
 
+use crate::convert::TRANSFER_MAX;
 use crate::handles::Handle;
 use crate::inodes::Inode;
 use crate::kernel::{Kernel, in_thread};
 use crate::log::log;
 use crate::outage::Wait;
 use crate::pending::State;
+use crate::queues::{self, LazyQueue};
 use crate::sync::locked;
 use crate::volume::Volume;
 use daos_common::ObjectId;
@@ -20,13 +22,14 @@ use daos_dfs::layout::ids::{TYPE_DIRECTORY, TYPE_FILE};
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::gather::{Gathered, Position};
+use daos_dfs::ops::io;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 
-/// A longer write gains little by it.
-const WRITE_MAX_BYTES: usize = 128 << 10;
+/// A longer append gains little by it. A longer run of writes is sent without waiting for the answer.
+const SMALL_BYTES: usize = 128 << 10;
 /// The first writes to a file are sent at once: a lease costs as much as they do.
 const FIRST_WRITES: u32 = 2;
 /// Files of which writes are gathered at a time, with at most 1 MiB each. All may be due at once.
@@ -55,6 +58,8 @@ pub struct WriteBack {
     volumes: Mutex<HashMap<u64, Weak<Volume>>>,
     /// The thread is going to look at them.
     is_timer_set: AtomicBool,
+    /// For writes that nobody waits for.
+    queue: LazyQueue,
     events: mpsc::Sender<Event>,
 }
 
@@ -72,6 +77,7 @@ impl WriteBack {
             files: Mutex::default(),
             volumes: Mutex::default(),
             is_timer_set: false.into(),
+            queue: LazyQueue::default(),
             events,
         });
         let own = Arc::downgrade(&write_back);
@@ -163,14 +169,17 @@ impl WriteBack {
         }
         volume.commit_deferred();
         let is_wanted = may_wait
-            && data.len() <= WRITE_MAX_BYTES
+            && (data.len() <= SMALL_BYTES || position != Position::End)
             && state.writes > FIRST_WRITES
             && self.serve(volume)
             && self.admit(inode)
             // After the file is noted: either this sees the stop, or the stop sees the file.
             && !self.is_stopped.load(Ordering::SeqCst);
-        if !is_wanted || !state.gathered.has_space_for(position, data.len()) {
+        if !is_wanted || !state.gathered.has_space_for(position, data.len()) && !self.send_behind(inode, &mut state) {
             self.send(inode, &mut state, Gathered::flush);
+        }
+        if position == Position::End {
+            inode.pending.in_flight.drain();
         }
         check(handle)?;
         if is_wanted {
@@ -179,7 +188,10 @@ impl WriteBack {
         let is_first = state.gathered.is_empty();
         if is_wanted && state.gathered.add(&volume.dfs, &inode.node, position, data)? {
             state.last_gathered = Some(Instant::now());
-            if is_first {
+            // From such a boundary on, a sequential writer sends whole stripes.
+            let is_complete = state.gathered.only_run().is_some_and(|run| run.end.is_multiple_of(TRANSFER_MAX.into()));
+            let is_sent = is_complete && self.send_behind(inode, &mut state);
+            if is_first && !is_sent {
                 let _ = self.events.send(Event::Gathering);
             }
             return Ok(true);
@@ -277,10 +289,12 @@ impl WriteBack {
             let others: Vec<_> = files.iter().map(|(key, file)| (*key, file.upgrade())).collect();
             for (key, file) in &others {
                 // A file whose lock is free has nothing under way, and is noted anew before its next write is gathered.
-                if file
-                    .as_ref()
-                    .is_none_or(|file| file.pending.state.try_lock().is_ok_and(|state| state.gathered.is_empty()))
-                {
+                if file.as_ref().is_none_or(|file| {
+                    file.pending
+                        .state
+                        .try_lock()
+                        .is_ok_and(|state| state.gathered.is_empty() && file.pending.in_flight.is_empty())
+                }) {
                     files.remove(key);
                 }
             }
@@ -315,8 +329,28 @@ impl WriteBack {
         }
     }
 
+    /// Starts to send what is gathered, if that is one long run.
+    fn send_behind(&self, inode: &Arc<Inode>, state: &mut State) -> bool {
+        let Some(run) = state.gathered.only_run().filter(|run| run.end - run.start > SMALL_BYTES as u64) else {
+            return false;
+        };
+        let Some(queue) = self.queue.get().ok().filter(|_| inode.pending.in_flight.begin(&run)) else { return false };
+        let data = state.gathered.take_only_run();
+        let _scope = inode.wait_of_write(Wait::OF_MOUNT).enter();
+        let kernel = self.kernel.clone();
+        let inode = inode.clone();
+        queues::start(async move {
+            if let Err(error) = io::write_queued(&inode.volume.dfs, &inode.node, &queue, run.start, data).await {
+                note_lost_writes(&kernel, &inode, error);
+            }
+            inode.pending.in_flight.end(&run);
+        });
+        true
+    }
+
     fn send(&self, inode: &Arc<Inode>, state: &mut State, how: fn(&mut Gathered, &Dfs, &Node) -> Result<()>) {
         let _scope = inode.wait_of_write(Wait::OF_MOUNT).enter();
+        inode.pending.in_flight.drain();
         if let Err(error) = how(&mut state.gathered, &inode.volume.dfs, &inode.node) {
             note_lost_writes(&self.kernel, inode, error);
         }

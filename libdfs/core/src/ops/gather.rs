@@ -14,6 +14,7 @@ use crate::mount::node::Node;
 use daos_api::sys::daos_range_t;
 use daos_api::{Buffers, Transfer};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Bytes and runs that are gathered of one file.
 const BYTES_MAX: usize = 1 << 20;
@@ -96,6 +97,18 @@ impl Gathered {
         run[at..at + over.len()].copy_from_slice(over);
         run.extend_from_slice(behind);
         self.bytes += behind.len();
+    }
+
+    /// Where the writes are, if they are one run at a fixed offset.
+    pub fn only_run(&self) -> Option<Range<u64>> {
+        let (start, run) = self.runs.first_key_value().filter(|_| self.runs.len() == 1 && !self.is_appended)?;
+        Some(*start..start + run.len() as u64)
+    }
+
+    /// Takes the data of [`Gathered::only_run`], which the caller has to store before the lease is returned.
+    pub fn take_only_run(&mut self) -> Vec<u8> {
+        assert!(self.only_run().is_some(), "other runs would be lost");
+        std::mem::take(self).runs.into_values().next().unwrap_or_default()
     }
 
     /// Sends the writes. They are gone from here in any case.
