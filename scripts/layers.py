@@ -81,8 +81,9 @@ LAYERS = {
         "sync log watchdog system_call short_reads pages page_writes appends "
         "options caching convert reply signals outage truncation extension lock_flags lock_holders "
         "background mount_helper borrowed lease in_flight pending "
-        "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog handles "
-        "kernel revalidate views coherence locks write_back tree deferred data files ioctl snapshots file_handles readdir answers "
+        "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog "
+        "readahead handles kernel revalidate views coherence locks write_back "
+        "tree deferred data files ioctl snapshots file_handles readdir answers "
         "names open_files setattr locking shutdown service"
     ),
     "tools/dmg/src": "config log metrics size help context cmd cli",

@@ -12,6 +12,7 @@ use crate::locks::LockDesk;
 use crate::page_writes::PageWrite;
 use crate::pages::Path;
 use crate::queues::{self, Lane, Transfers};
+use crate::readahead::{Block, Version};
 use crate::reply::answered;
 use crate::short_reads::{Ending, ShortRead};
 use crate::sync::locked;
@@ -20,6 +21,7 @@ use daos_dfs::errno::Result;
 use daos_dfs::ops::gather::Position;
 use daos_dfs::ops::io;
 use fuser::{ReplyData, ReplyWrite};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
@@ -100,6 +102,7 @@ impl Io {
     fn end_write(&self, desk: &LockDesk, written: Result<()>, bytes: usize, reply: ReplyWrite) {
         let written = written.and_then(|()| self.check_locks(desk));
         let inode = &self.handle.inode;
+        inode.note_content_change();
         let is_new = |end: u64| written.is_ok() && end > 0 && !inode.known().pages.may_reach(end - 1);
         let start = if is_new(self.offset) { Start::BehindGap } else { Start::Within };
         let end = self.offset + bytes as u64;
@@ -126,10 +129,33 @@ impl Data {
     }
 
     /// Answers a read.
-    pub fn read(&self, request: Io, size: usize, reply: ReplyData) {
+    pub fn read(self: &Arc<Self>, request: Io, size: usize, reply: ReplyData) {
         let inode = request.handle.inode.clone();
         inode.known().pages.begin_read(request.path);
+        let version = (request.path == Path::Buffered).then(|| Version::of(&inode)).flatten();
         self.write_back.flush_contents(&inode);
+        let range = request.offset..request.offset + size as u64;
+        let blocks = locked(&request.handle.stream).read(&inode, version, &range, || self.transfers.queue());
+        if blocks.is_empty() {
+            return self.fetch(request, size, reply);
+        }
+        let own = self.clone();
+        let answer = move || {
+            let io = inode.leases.begin_kernel_io(request.handle.role());
+            if let Some(data) = join(&blocks, &range).filter(|_| Version::of(&inode) == version) {
+                return request.end_read(&own.desk, &data, size, reply);
+            }
+            drop(io);
+            own.fetch(request, size, reply);
+        };
+        match self.transfers.threads.block() {
+            Some(_blocked) => answer(),
+            None => self.transfers.threads.for_pages().hand_over(answer),
+        }
+    }
+
+    fn fetch(&self, request: Io, size: usize, reply: ReplyData) {
+        let inode = request.handle.inode.clone();
         let _blocked = match self.transfers.lane() {
             Lane::Here(blocked) => blocked,
             Lane::Queued(queue) => {
@@ -216,6 +242,12 @@ impl Data {
             }
         }
     }
+}
+
+/// Waits for the bytes of a range that was read ahead.
+fn join<'a>(blocks: &'a [Arc<Block>], range: &Range<u64>) -> Option<Cow<'a, [u8]>> {
+    let parts: Vec<_> = blocks.iter().map(|block| block.part(range)).collect::<Option<_>>()?;
+    Some(if let [only] = parts[..] { only.into() } else { parts.concat().into() })
 }
 
 /// Whether a write with these flags may be gathered.

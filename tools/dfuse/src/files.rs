@@ -68,7 +68,11 @@ fn is_removed_here(inode: &Inode) -> bool {
 /// EPERM; ESTALE: another client has removed or replaced it.
 pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
     inode.volume.commit_deferred();
-    let stat = match setattr::change(&inode.volume.dfs, &inode.node, change) {
+    let changed = setattr::change(&inode.volume.dfs, &inode.node, change);
+    if change.size.is_some() {
+        inode.note_content_change();
+    }
+    let stat = match changed {
         // A removed directory or FIFO has nothing but what is remembered here.
         Err(Errno(libc::ENOENT)) if is_removed_here(inode) && change.size.is_none() => changed_in_memory(inode, change),
         stat => stat.map_err(stale)?,

@@ -4,6 +4,7 @@ use crate::appends::Appends;
 use crate::claims::Claim;
 use crate::inodes::Inode;
 use crate::lease::Role;
+use crate::readahead::Stream;
 use crate::snapshot_list::Shown;
 use crate::sync::locked;
 use daos_dfs::errno::{Errno, Result};
@@ -36,6 +37,8 @@ pub struct Handle {
     pub failures_told: AtomicU64,
     /// Locked while a write that may be an append is looked at.
     pub appends: Mutex<Appends>,
+    /// Its readahead.
+    pub stream: Mutex<Stream>,
     is_executed: bool,
     role: Mutex<Role>,
 }
@@ -60,6 +63,7 @@ impl Handle {
             is_reopened,
             failures_told,
             appends: Mutex::default(),
+            stream: Mutex::default(),
             is_executed: flags & FMODE_EXEC != 0,
             role: Mutex::new(Role::Watcher),
         }

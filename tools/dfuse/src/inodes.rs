@@ -24,6 +24,7 @@ use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::promise;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -59,6 +60,7 @@ pub struct Inode {
     pub truncations: Truncations,
     /// What its readers have to wait for.
     pub extensions: Extensions,
+    content_changes: AtomicU64,
     known: Mutex<Known>,
 }
 
@@ -142,6 +144,16 @@ impl Inode {
     /// Notes an answer or notification that overtakes the requests under way ([`crate::short_reads`]).
     pub fn note_attribute_update(&self) {
         self.known().pages.short_reads.note_update(Wait::current().thread());
+    }
+
+    /// The writes, truncations and allocations through this mount that have ended, in whichever way.
+    pub fn content_changes(&self) -> u64 {
+        self.content_changes.load(Ordering::SeqCst)
+    }
+
+    /// Counts one, before it is answered.
+    pub fn note_content_change(&self) {
+        self.content_changes.fetch_add(1, Ordering::SeqCst);
     }
 
     /// Its size, if its creation is still deferred.
@@ -434,6 +446,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         page_writes: Arc::default(),
         truncations: Truncations::default(),
         extensions: Extensions::default(),
+        content_changes: AtomicU64::new(0),
         known: Mutex::new(known),
     })
 }

@@ -43,6 +43,7 @@ mod page_writes;
 mod pages;
 mod pending;
 mod queues;
+mod readahead;
 mod readdir;
 mod recalls;
 mod reply;
@@ -258,6 +259,9 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let threads = options.threads()?;
     let shared_locks = options.snap_epoch.is_none() && options.snap.is_none() && !options.enable_local_flock;
     let manner = Manner { queues: options.queues(threads), shared_locks, is_read_only: !is_writable };
+    // Without leases dfuse can't read ahead itself.
+    let is_leased = tree.inodes.get(inodes::ROOT).is_none_or(|root| root.volume.is_leased());
+    let readahead_bytes = if is_leased { readahead::KERNEL_BYTES } else { 2 * convert::TRANSFER_MAX };
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
     let (threads, write_back) = (Threads::new(threads), WriteBack::start(options.write_back(), kernel.clone())?);
     let answers = Arc::new(Answers::new(tree, desk.clone(), write_back.clone(), threads.clone(), manner));
@@ -271,7 +275,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let device = rustix::fs::statx(CWD, mountpoint, AtFlags::STATX_DONT_SYNC, StatxFlags::empty());
     let connection = device.map(|stat| stat.stx_dev_minor).ok();
     // Only root may; the default of 128 KiB is just slower.
-    let _ = connection.map(raise_readahead);
+    let _ = connection.map(|connection| raise_readahead(connection, readahead_bytes));
     // Without one, `umount -f` has to do its work.
     let _watchdog = connection.map(watchdog::Watchdog::start);
     let unmounter = session.unmount_callable();
@@ -293,10 +297,10 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     Ok(ran?)
 }
 
-/// Lets the kernel read ahead by whole transfers. FUSE itself can only lower the limit.
-fn raise_readahead(connection: u32) -> std::io::Result<()> {
+/// Lets the kernel read further ahead. FUSE itself can only lower the limit.
+fn raise_readahead(connection: u32, bytes: u32) -> std::io::Result<()> {
     let setting = format!("/sys/class/bdi/0:{connection}/read_ahead_kb");
-    std::fs::write(setting, (2 * convert::TRANSFER_MAX / 1024).to_string())
+    std::fs::write(setting, (bytes / 1024).to_string())
 }
 
 fn config(options: &Options, is_writable: bool) -> Result<Config> {

@@ -28,7 +28,7 @@ impl LazyQueue {
 
 /// Decides where reads and writes wait. Waiting on the serving thread is quicker and saves a copy, so some of them may.
 pub struct Transfers {
-    threads: Arc<Threads>,
+    pub threads: Arc<Threads>,
     queues: Vec<LazyQueue>,
     next: AtomicUsize,
 }
@@ -53,8 +53,12 @@ impl Transfers {
         if let Some(blocked) = self.threads.block_for_transfer() {
             return Lane::Here(Some(blocked));
         }
-        let next = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();
-        self.queues[next].get().map_or(Lane::Here(None), Lane::Queued)
+        self.queue().map_or(Lane::Here(None), Lane::Queued)
+    }
+
+    /// The next queue in turn, if it can be opened.
+    pub fn queue(&self) -> Option<Queue> {
+        self.queues[self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len()].get().ok()
     }
 }
 

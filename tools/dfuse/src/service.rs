@@ -675,6 +675,7 @@ impl Filesystem for Service {
             own.write_back.flush(&inode);
             inode.volume.commit_deferred();
             let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length);
+            inode.note_content_change();
             inode.known().pages.outdate();
             inode.known().pages.short_reads.forget_versions();
             inode.note_attribute_update();
