@@ -63,7 +63,7 @@ pub struct Options {
     /// Cache nothing, whatever the container's attributes say
     #[arg(long, overrides_with = "enable_caching")]
     disable_caching: bool,
-    /// Gather small writes for up to a second: much faster, and other clients see them as before, but they are lost if this machine
+    /// Hold back writes, new files, attributes and unlinks for up to a second: much faster, and other clients see them as before, but they are lost if this machine
     /// fails before fsync or close
     #[arg(long, overrides_with = "disable_wb_cache")]
     enable_wb_cache: bool,
@@ -178,7 +178,7 @@ impl Options {
         self.read_only || self.snap.is_some() || self.snap_epoch.is_some() || self.has_mount_option("ro")
     }
 
-    /// Whether small writes are gathered.
+    /// Whether changes may be held back.
     pub fn write_back(&self) -> bool {
         (self.enable_wb_cache || self.has_mount_option("wb_cache"))
             && !self.disable_wb_cache

@@ -285,6 +285,8 @@ impl Filesystem for Service {
                 false => own.tree.checking_directory(caller.thread, &new_parent, || Ok(())),
             };
             answered!(reply, own.tree.checking_directory(caller.thread, &parent, check_new_parent));
+            // A crash must not leave a part of the file under its new name.
+            own.write_back.flush_named(&parent, &name);
             let renamed = own.tree.rename(caller.thread, (&parent, &name), (&new_parent, &new_name), flags);
             if renamed != errno::Errno::err(libc::ESTALE) {
                 own.tree.retries.finished(caller.thread);
@@ -300,6 +302,7 @@ impl Filesystem for Service {
             answered!(reply, own.admit(caller, new_parent, Use::Write));
             let inode = answered!(reply, own.tree.inode(number.0));
             let new_parent = answered!(reply, own.tree.directory_to_fill(caller.thread, new_parent.0));
+            own.write_back.flush(&inode);
             own.reply_entry(own.tree.link(&inode, &new_parent, &new_name), reply);
         });
     }

@@ -19,6 +19,7 @@ use crate::volume::Volume;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::ids::{TYPE_DIRECTORY, TYPE_FILE};
+use daos_dfs::layout::location::Location;
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::gather::{Gathered, Position};
@@ -242,6 +243,13 @@ impl WriteBack {
         handle.inode.volume.commit_deferred();
         self.close(handle)?;
         locked(&handle.inode.pending.lost_change).take().map_or(Ok(()), Err)
+    }
+
+    /// Sends what is gathered of the file that has a name.
+    pub fn flush_named(&self, directory: &Inode, name: &[u8]) {
+        let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
+        let location = Location::new(directory.node.oid, name);
+        files.iter().filter(|inode| inode.node.location() == location).for_each(|inode| self.flush_gathered(inode));
     }
 
     /// Commits the deferred changes of all containers.
