@@ -17,11 +17,11 @@ pub struct Engines<'a> {
 
 impl Engines<'_> {
     /// The requests that each target has answered.
-    fn requests(&self, counters: &[&str]) -> Vec<u64> {
+    fn requests(&self, group: &str, counters: &[&str]) -> Vec<u64> {
         let mut by_target = BTreeMap::new();
         for engine in self.numbers {
             let output = (self.daos_metrics)().args(["-C", "-S", engine]).output().expect("it runs");
-            for line in String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| line.split_once("/io/")) {
+            for line in String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| line.split_once(group)) {
                 if let [name, target, value, ..] = line.1.split(['/', ',']).collect::<Vec<_>>()[..]
                     && counters.contains(&name.trim_end_matches("_total"))
                 {
@@ -35,24 +35,29 @@ impl Engines<'_> {
 
     /// Those during some work, in ascending order.
     pub fn during(&self, work: impl FnOnce()) -> Vec<u64> {
-        self.count(&COUNTERS, work)
+        self.count("/io/", &COUNTERS, work)
     }
 
     /// The same without fetches. A write to a file that has been open for ten seconds fetches its entry, so they depend on time.
     pub fn writes_during(&self, work: impl FnOnce()) -> Vec<u64> {
-        self.count(&Vec::from_iter(COUNTERS.into_iter().filter(|name| *name != "fetches")), work)
+        self.count("/io/", &Vec::from_iter(COUNTERS.into_iter().filter(|name| *name != "fetches")), work)
     }
 
     /// The changes that each target has led.
     pub fn commits_during(&self, work: impl FnOnce()) -> Vec<u64> {
-        self.count(&["updates", "punches", "committed"], work)
+        self.count("/io/", &["updates", "punches", "committed"], work)
     }
 
-    fn count(&self, counters: &[&str], work: impl FnOnce()) -> Vec<u64> {
-        let before = self.requests(counters);
+    /// The data that all targets have sent.
+    pub fn bytes_fetched_during(&self, work: impl FnOnce()) -> u64 {
+        self.count("/xferred/", &["fetch"], work).iter().sum()
+    }
+
+    fn count(&self, group: &str, counters: &[&str], work: impl FnOnce()) -> Vec<u64> {
+        let before = self.requests(group, counters);
         work();
         let mut added: Vec<u64> =
-            self.requests(counters).iter().zip(before).map(|(after, before)| after - before).collect();
+            self.requests(group, counters).iter().zip(before).map(|(after, before)| after - before).collect();
         added.sort_unstable();
         added
     }

@@ -55,6 +55,8 @@ mod mount_outages;
 mod mount_races;
 mod mount_routes;
 mod mount_sharing;
+mod mount_streams;
+mod mount_write_back;
 mod mounts;
 mod moves;
 mod objects;

@@ -112,3 +112,33 @@ fn interception_adds_no_rpcs() {
     assert!(intercepted <= plain + FILES / 5);
     run(&system, &mount.path(""), "diff -r ../tree intercepted/tree");
 }
+
+/// Aim: with write-back, `tar x` takes 1.7 commits for each file, directories included, and `rm -r` 0.3 for each entry.
+#[test]
+fn write_back_batches_commits() {
+    const SMALL_DIRECTORIES: usize = 40;
+    const FILES: usize = SMALL_DIRECTORIES * 8;
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1", "--size", "128M"]);
+    ask(&system, "daos", &["container", "create", "dev", "work", "--type=POSIX", "--properties=rd_fac:1,rd_lvl:rank"]);
+    let fill =
+        format!("mkdir -p tree/$n && seq $n 9999 | head -c {} | split -b {FILE_BYTES} - tree/$n/", 8 * FILE_BYTES);
+    run(
+        &system,
+        system.dir(),
+        &format!(
+            "for n in $(seq {SMALL_DIRECTORIES}); do {fill}; done; tar cf tree.tar --mtime=@9 tree && mkdir mount"
+        ),
+    );
+    let mount = Mount::at(&system, system.path("mount"), &["--enable-wb-cache", "dev", "work"]);
+    let engines = Engines { numbers: &metrics_numbers(&system), daos_metrics: &|| system.command("daos_metrics") };
+    let commits = |script| engines.commits_during(|| run(&system, &mount.path(""), script)).iter().sum::<u64>() as f64;
+    let per_file = commits("tar xf ../tree.tar && sync .") / FILES as f64;
+    run(&system, &mount.path(""), "tar df ../tree.tar && test -z \"$(find tree -newermt @9)\"");
+    let per_entry = commits("rm -r tree && sync .") / (FILES + SMALL_DIRECTORIES) as f64;
+    println!("{per_file} commits for each file, and {per_entry} for each removal");
+    assert!(per_file <= 1.7 && per_entry <= 0.3);
+    assert!(!mount.path("tree").exists());
+}
