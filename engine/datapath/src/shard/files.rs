@@ -3,7 +3,7 @@
 use super::append_queues::AppendQueues;
 use daos_common::{Error, UnitOid};
 use rustc_hash::FxHashMap;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
 /// Entries of one table; a full one is emptied.
@@ -20,6 +20,8 @@ pub(crate) struct Hints {
     pub(crate) allowances: Table<Allowance>,
     /// Heads that take no updates until then, so that their move gets through.
     pub(crate) moving: Table<Instant>,
+    /// Until when column updates lock their parity shards in order.
+    pub(crate) parity_ordered_until: Cell<Option<Instant>>,
     /// Shards that several handles append to.
     pub(crate) appends: AppendQueues,
 }

@@ -88,10 +88,14 @@ impl Attempt<'_> {
         self.progress.advance(State::Preparing);
 
         let shared = SharedPrepare::new(&request);
-        let votes = join_all(parts.others.iter().enumerate().map(|(index, (to, part))| match deltas.get(index) {
+        let asks = parts.others.iter().enumerate().map(|(index, (to, part))| match deltas.get(index) {
             Some(delta) => vote::ask(target, session, *to, &shared, Opcode::TxPrepareDelta, delta),
             None => vote::ask(target, session, *to, &shared, Opcode::TxPrepare, part),
-        }));
+        });
+        let votes = match deltas.len() {
+            0 | 1 => Either::Left(join_all(asks)),
+            _ => Either::Right(boxed(|| vote::of_parity_shards(target, session, asks))),
+        };
         // The leader's flush overlaps those of the participants.
         let (votes, flushed) = join(votes, make_durable(store, self.progress)).await;
         self.progress.advance(State::Voted);

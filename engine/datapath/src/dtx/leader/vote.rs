@@ -8,11 +8,14 @@ use daos_fabric::Reply;
 use daos_wire::direct::SharedPrepare;
 use daos_wire::tx::{TxEpochReply, TxTarget};
 use daos_wire::{Opcode, direct};
+use futures_util::future::join_all;
 use std::pin::pin;
 use std::time::Duration;
 
 /// Timeout for a participant's answer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long after a conflict the parity shards are asked in order.
+const ORDERED_TIME: Duration = Duration::from_secs(10);
 /// The version of the protocol that has parallel and deferred commits.
 pub(super) const PARALLEL_SINCE: u16 = 19;
 
@@ -36,6 +39,26 @@ pub(super) async fn ask(
         false => dtx.outbox.put_back(to, committed),
     }
     answer
+}
+
+/// The votes of several parity shards on a column update.
+///
+/// Two updates of the same rows can each lock one of them, and wait for the other until both give up. So once writers have met in a
+/// container, the first shard votes before the others are asked. That costs a second flush in a row, which a lone writer is spared.
+pub(super) async fn of_parity_shards(
+    target: &Target,
+    session: &Session,
+    mut asks: impl Iterator<Item: Future<Output = Result<Epoch>>>,
+) -> Vec<Result<Epoch>> {
+    let ordered_until = &session.opened.dtx.files.parity_ordered_until;
+    let ahead = usize::from(ordered_until.get() > Some(target.runtime.now()));
+    let mut votes = join_all(asks.by_ref().take(ahead)).await;
+    // Also after a refusal: they may hold an earlier attempt.
+    votes.extend(join_all(asks).await);
+    if votes.iter().any(|vote| vote.as_ref().is_err_and(|error| error.code() == Der::TX_BUSY)) {
+        ordered_until.set(Some(target.runtime.now() + ORDERED_TIME));
+    }
+    votes
 }
 
 fn prepared_at(reply: Result<Reply>) -> Result<Epoch> {
