@@ -1,22 +1,27 @@
 //! A single change of a redundant object: it is committed by its [`Plan`], and by the next one if that is refused.
 
 use super::parity;
-use super::plan::{Dkey, GroupHealth, Learned, Plan, Protection, Setback};
+use super::plan::{Dkey, GroupHealth, Learned, Plan, Protection, RestOfRows, Setback};
 use super::send::{Protocol, Sent, commit};
-use crate::object::handle::Object;
+use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
 use crate::object::route::{Route, is_all_in_service};
 use crate::read::fetch::DAMAGED_MAX;
 use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
 use crate::runtime::operation::Operation;
-use crate::tx::sets::{Change, Committing, Write};
+use crate::tx::sets::{Change, Committing, Data, Write};
 use crate::tx::transaction::{RESTARTS_MAX, pause_before};
-use daos_common::{Der, Epoch, Error, Result};
+use daos_common::flags::AT_END;
+use daos_common::{Der, Epoch, Error, Iod, Recx, Result};
 use daos_wire::refusal::Refusal;
 use daos_wire::tx::TxColumnRequest;
+use smallvec::smallvec;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
+
+/// A shorter write is sent again for less than a commit of its own costs.
+const RACED_MIN_BYTES: u64 = 8 << 10;
 
 /// Changes all shards of a redundancy group, or none, as this operation; the epoch.
 ///
@@ -118,10 +123,60 @@ impl Attempts<'_> {
                     Some(Setback::NewArray | Setback::NoColumnUpdate) => {}
                 }
                 self.learned = setback.map_or(self.learned, |setback| self.learned.after(setback));
+                if self.learned.dkey == Dkey::LacksArray
+                    && setback == Some(Setback::NewArray)
+                    && self.create_empty(&work.writes[0]).await?
+                {
+                    self.learned.dkey = Dkey::ExistsAfterAll;
+                }
                 self.operation = Operation::begin(self.context);
             }
         }
         Ok(())
+    }
+
+    /// Makes a file's chunk exist without data, if other writers may be racing for it: each that loses would have sent its data and
+    /// parity in vain. Whether it has tried.
+    async fn create_empty(&self, write: &Write) -> Result<bool> {
+        let Change::Update { dkey, flags, iods, .. } = &write.change else { return Ok(false) };
+        let is_file = self.object.mode() & OPEN_NEVER_PUNCHED != 0 && iods[0].size == 1;
+        if !is_file
+            || flags & AT_END != 0
+            || !self.object.is_rewritten.load(Relaxed)
+            || write.change.memory().len() < RACED_MIN_BYTES
+        {
+            return Ok(false);
+        }
+        // One record is written and punched, on the precondition that the dkey is absent.
+        let step = |size| {
+            let iod = Iod { size, recxs: vec![Recx { nr: 1, ..iods[0].recxs[0] }], ..iods[0].clone() };
+            let change = Change::Update {
+                dkey: dkey.clone(),
+                flags: *flags,
+                iods: smallvec![iod],
+                data: Data::Copied(vec![0; size as usize]),
+            };
+            Write { change, ..*write }
+        };
+        let mut work = Committing::of_object(self.object, vec![step(1), step(0)]);
+        let container = self.object.container();
+        parity::complete(self.context, container, &mut work, RestOfRows::Absent).await?;
+        if !work.has_preconditions() {
+            return Ok(false);
+        }
+        match commit(
+            self.context,
+            container,
+            &mut work,
+            Protocol::ALL_SHARDS,
+            &Operation::begin(self.context),
+            Some(self.object),
+        )
+        .await
+        {
+            Err(error) if !matches!(error.code(), Der::TX_RESTART | Der::CSUM) => Err(error),
+            _ => Ok(true),
+        }
     }
 
     /// Counts an error after which the same plan may succeed, and pauses if need be. Gives any other back.

@@ -79,7 +79,7 @@ fn check_amplification(writers: u32, piece_bytes: u64, limit: f64) {
     Scene::play(10, 3, "EC_8P2G1", async |scene| {
         let files = File::open(scene, writers).await;
         let round_bytes = u64::from(writers) * piece_bytes;
-        let rounds = 8 * MIB / round_bytes;
+        let rounds = 24 * MIB / round_bytes;
         let writes = async {
             for round in 0..rounds {
                 let offsets = (round * round_bytes..).step_by(piece_bytes as usize);
