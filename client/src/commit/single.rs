@@ -3,7 +3,7 @@
 use super::parity;
 use super::plan::{Dkey, GroupHealth, Learned, Plan, Protection, RestOfRows, Setback};
 use super::send::{Protocol, Sent, commit};
-use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
+use crate::object::handle::Object;
 use crate::object::route::{Route, is_all_in_service};
 use crate::read::fetch::DAMAGED_MAX;
 use crate::rpc::retry::Retry;
@@ -11,7 +11,6 @@ use crate::runtime::context::Context;
 use crate::runtime::operation::Operation;
 use crate::tx::sets::{Change, Committing, Data, Write};
 use crate::tx::transaction::{RESTARTS_MAX, pause_before};
-use daos_common::flags::AT_END;
 use daos_common::{Der, Epoch, Error, Iod, Recx, Result};
 use daos_wire::refusal::Refusal;
 use daos_wire::tx::TxColumnRequest;
@@ -125,7 +124,7 @@ impl Attempts<'_> {
                 self.learned = setback.map_or(self.learned, |setback| self.learned.after(setback));
                 if self.learned.dkey == Dkey::LacksArray
                     && setback == Some(Setback::NewArray)
-                    && self.create_empty(&work.writes[0]).await?
+                    && self.create_chunk(&work.writes[0]).await?
                 {
                     self.learned.dkey = Dkey::ExistsAfterAll;
                 }
@@ -135,35 +134,20 @@ impl Attempts<'_> {
         Ok(())
     }
 
-    /// Makes a file's chunk exist without data, if other writers may be racing for it: each that loses would have sent its data and
-    /// parity in vain. Whether it has tried.
-    async fn create_empty(&self, write: &Write) -> Result<bool> {
+    /// Makes a file's chunk exist by the write's first byte, if other writers may be racing for it: each that loses would have sent all
+    /// its data and parity in vain. Whether it has tried.
+    async fn create_chunk(&self, write: &Write) -> Result<bool> {
         let Change::Update { dkey, flags, iods, .. } = &write.change else { return Ok(false) };
-        let is_file = self.object.mode() & OPEN_NEVER_PUNCHED != 0 && iods[0].size == 1;
-        if !is_file
-            || flags & AT_END != 0
-            || !self.object.is_rewritten.load(Relaxed)
-            || write.change.memory().len() < RACED_MIN_BYTES
-        {
+        let data = write.change.memory();
+        let is_worth_it = self.object.is_rewritten.load(Relaxed) && iods[0].size == 1 && data.len() >= RACED_MIN_BYTES;
+        if !is_worth_it || !self.object.may_split_write(*flags) {
             return Ok(false);
         }
-        // One record is written and punched, on the precondition that the dkey is absent.
-        let step = |size| {
-            let iod = Iod { size, recxs: vec![Recx { nr: 1, ..iods[0].recxs[0] }], ..iods[0].clone() };
-            let change = Change::Update {
-                dkey: dkey.clone(),
-                flags: *flags,
-                iods: smallvec![iod],
-                data: Data::Copied(vec![0; size as usize]),
-            };
-            Write { change, ..*write }
-        };
-        let mut work = Committing::of_object(self.object, vec![step(1), step(0)]);
+        let iods = smallvec![Iod { recxs: vec![Recx { nr: 1, ..iods[0].recxs[0] }], ..iods[0].clone() }];
+        let change = Change::Update { dkey: dkey.clone(), flags: *flags, iods, data: Data::Borrowed(data.slice(0, 1)) };
+        let mut work = Committing::of_object(self.object, vec![Write { change, ..*write }]);
         let container = self.object.container();
         parity::complete(self.context, container, &mut work, RestOfRows::Absent).await?;
-        if !work.has_preconditions() {
-            return Ok(false);
-        }
         match commit(
             self.context,
             container,

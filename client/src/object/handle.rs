@@ -218,6 +218,17 @@ impl Object {
         self.container.is_compact() && self.is_erasure_coded()
     }
 
+    /// Whether a write with these flags may be stored in parts, so that they are column updates. Only plain writes of files may.
+    pub(crate) fn may_split_write(&self, flags: u64) -> bool {
+        // With fewer data shards, reading the rows costs less than a second commit.
+        const COLUMNS_MIN: u32 = 8;
+        const ATOMIC: u64 = daos_common::flags::COND_ON_KEYS | daos_common::flags::AT_END;
+        self.mode() & OPEN_NEVER_PUNCHED != 0
+            && flags & ATOMIC == 0
+            && self.has_column_updates()
+            && self.codec().is_some_and(|codec| codec.stripes().columns() >= COLUMNS_MIN)
+    }
+
     /// Whether its home can tell which of its groups are in use (`daos_common::reach`).
     pub(crate) fn knows_reach(&self) -> bool {
         self.mode & (OPEN_NEVER_PUNCHED | OPEN_SALVAGE) == OPEN_NEVER_PUNCHED

@@ -3,17 +3,14 @@
 //! As one update it would read its rows of all k columns, and restart if a neighbour writes them meanwhile: k + p times its bytes for each
 //! attempt, instead of 1 + p. The parts are stored in order, as those in two chunks are.
 
-use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
+use crate::object::handle::Object;
 use crate::object::route::{Route, is_all_in_service};
 use crate::object::split::Akeys;
 use crate::runtime::context::Context;
-use daos_common::{Iod, IodKind, Recx, Result, flags};
+use daos_common::{Iod, IodKind, Recx, Result};
 use daos_wire::tx::TxColumnRequest;
 use smallvec::smallvec;
 use std::rc::Rc;
-
-/// With fewer data shards the read costs less than a second commit.
-const COLUMNS_MIN: u32 = 8;
 
 impl Object {
     /// The two parts of an update outside any transaction, if it is better written so.
@@ -22,10 +19,7 @@ impl Object {
         let [Iod { kind: IodKind::Array, size: 1, recxs, .. }] = iods else { return None };
         // The start of a chunk is taken for new, and needs no read.
         let [recx @ Recx { idx: 1.., .. }] = recxs[..] else { return None };
-        // Appends and conditional updates have to be atomic.
-        let is_plain_write =
-            self.mode() & OPEN_NEVER_PUNCHED != 0 && flags & (flags::COND_ON_KEYS | flags::AT_END) == 0;
-        if !is_plain_write || stripes.columns() < COLUMNS_MIN || !self.has_column_updates() {
+        if !self.may_split_write(flags) {
             return None;
         }
         let mut cells = stripes.cells(recx).map(|cell| cell.recx);
