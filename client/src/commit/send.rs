@@ -260,7 +260,7 @@ fn renew(container: &Container, layouts: &mut Layouts) -> Result<u32> {
 impl Transaction {
     /// [`Transaction::commit`], once no file has to leave its head.
     pub(crate) async fn commit_as_it_is(&self, context: &Rc<Context>) -> Result<()> {
-        let Some(mut committing) = self.state().begin_commit(self.fixed.is_some())? else { return Ok(()) };
+        let Some(mut committing) = self.state().begin_commit(self)? else { return Ok(()) };
         let outcome = match self.container.upgrade() {
             Some(container) if committing.writes.is_empty() => {
                 Box::pin(read_only::validate(context, &container, &committing)).await.map(|()| committing.read_epoch)

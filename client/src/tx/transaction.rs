@@ -604,7 +604,7 @@ impl State {
     }
 
     /// What there is to commit; `None` when it needs no message.
-    pub(crate) fn begin_commit(&mut self, snapshot: bool) -> Result<Option<Committing>> {
+    pub(crate) fn begin_commit(&mut self, of: &Transaction) -> Result<Option<Committing>> {
         match self.status {
             Status::Open => {}
             Status::Committed => return Err(Der::ALREADY.err("the transaction is committed")),
@@ -616,14 +616,16 @@ impl State {
             return Err(Der::TX_RESTART.err("nobody checks what a transaction without writes presumes"));
         }
         let is_certain = self.uncertain_since.is_none() || self.reads.len() < 2 || self.read_epoch == 0;
-        if (self.writes.is_empty() && is_certain) || snapshot {
+        if (self.writes.is_empty() && is_certain) || of.fixed.is_some() {
             // All that it read was the state of one epoch: that is its place in the order.
             self.status = Status::Committed;
             self.clear();
             return Ok(None);
         }
         self.status = Status::Committing;
-        let (reads, writes) = (std::mem::take(&mut self.reads), mark_removal(std::mem::take(&mut self.writes)));
+        let (reads, writes) = (std::mem::take(&mut self.reads), std::mem::take(&mut self.writes));
+        // New files get nothing of the space that is kept for removals.
+        let writes = if of.writes_new_files() { writes } else { mark_removal(writes) };
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
         let read_version =

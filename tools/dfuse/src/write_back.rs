@@ -138,9 +138,9 @@ impl WriteBack {
         self.is_timer_set.store(false, Ordering::SeqCst);
         let mut next = Duration::MAX;
         for volume in self.volumes() {
-            match volume.deferred.idle_time() {
-                Some(idle) if idle >= IDLE_TIME => volume.commit_deferred(),
-                Some(idle) => next = next.min(IDLE_TIME - idle),
+            match volume.deferred.due_in(IDLE_TIME) {
+                Some(Duration::ZERO) => volume.commit_deferred(),
+                Some(due) => next = next.min(due),
                 None => {}
             }
         }

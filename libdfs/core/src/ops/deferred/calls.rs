@@ -1,7 +1,7 @@
 //! The calls that can be deferred. Where one gives `None`, the caller commits the queue and makes the ordinary call, which also finds
 //! the errors. The caller keeps its other changes of the same entry out meanwhile, as the kernel's inode locks do.
 
-use super::change::{Action, Deferred, Fields, Report};
+use super::change::{Action, Deferred, Fields, Guard, Report};
 use super::queue::{BATCH_MAX, Queue};
 use crate::errno::{Errno, Result};
 use crate::layout::entry::{self, Inode, Time, check_name};
@@ -10,9 +10,10 @@ use crate::mount::dfs::{Dfs, Ids};
 use crate::mount::node::{Node, NodeKind};
 use crate::ops::attr::{self, Stat};
 use crate::ops::setattr::Change;
-use crate::ops::{acl, open};
+use crate::ops::{acl, open, promise};
 use daos_api::{Anchor, ArrayStat, NO_TX, Object, ObjectMode, TxRef};
 use daos_common::ObjectId;
+use std::time::Instant;
 
 /// Defers the creation of a regular file, and opens it. It has no extended attributes.
 pub fn create(
@@ -38,8 +39,10 @@ pub fn create(
         inode.oid = oid;
     }
     let node = Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), libc::O_RDWR).ok()?;
-    let action = Action::Create { data: Vec::new() };
-    queue.add(&permit, Deferred { location, inode: inode.clone(), action, report }).then_some((node, inode))
+    let action = Action::Create { data: Vec::new(), parent: parent.tracked.clone() };
+    queue
+        .add(&permit, Deferred { location, inode: inode.clone(), action, report, since: permit.since })
+        .then_some((node, inode))
 }
 
 /// Defers a change of mode, owner or mtime; the attributes afterwards.
@@ -54,8 +57,8 @@ pub fn change_attributes(dfs: &Dfs, queue: &Queue, node: &Node, change: Change, 
     }
     // The object's last change needs its epoch.
     queue.commit_if(dfs, |it| match &it.action {
-        Action::Create { data } if it.inode.oid == node.oid => !data.is_empty(),
-        Action::Create { .. } | Action::Remove => it.location.parent == node.oid,
+        Action::Create { data, .. } if it.inode.oid == node.oid => !data.is_empty(),
+        Action::Create { .. } | Action::Remove(_) => it.location.parent == node.oid,
         Action::Set(_) => false,
     });
     let told = match &node.kind {
@@ -69,7 +72,9 @@ pub fn change_attributes(dfs: &Dfs, queue: &Queue, node: &Node, change: Change, 
         let permit = queue.permit(dfs, &location).ok()??;
         let inode = stored(dfs, &location).ok()?.filter(|inode| inode.oid == node.oid && inode.shared().is_none())?;
         let changed = fields.applied_to(&inode);
-        queue.add(&permit, Deferred { location, inode, action: Action::Set(fields), report }).then_some(changed)
+        queue
+            .add(&permit, Deferred { location, inode, action: Action::Set(fields), report, since: permit.since })
+            .then_some(changed)
     };
     attr::complete(dfs, &queue.merge(node.oid, fields).or_else(add)?, told).ok()
 }
@@ -86,7 +91,17 @@ pub fn unlink(
     let inode =
         stored(dfs, &location).ok()?.filter(|inode| inode.kind() != libc::S_IFDIR && inode.shared().is_none())?;
     let oid = inode.oid;
-    (agrees(oid) && queue.add(&permit, Deferred { location, inode, action: Action::Remove, report })).then_some(oid)
+    let mut guard = Guard::default();
+    if inode.kind() == libc::S_IFREG {
+        // A promise also shows that the file's targets answer, and that no other client is writing it.
+        let node = Node::from_inode(dfs, location.parent, &location.name, &inode, Vec::new(), libc::O_RDONLY).ok()?;
+        let (stat, _) = promise::stat(dfs, &node)
+            .or_else(|| attr::stat_node(dfs, &node).ok().and_then(|_| promise::stat(dfs, &node)))?;
+        guard = Guard::new(stat.object_epoch);
+    }
+    (agrees(oid)
+        && queue.add(&permit, Deferred { location, inode, action: Action::Remove(guard), report, since: permit.since }))
+    .then_some(oid)
 }
 
 /// Commits the queue, and in the same transaction removes a directory that is empty afterwards; its object. `announce` hears of that first.
@@ -106,7 +121,13 @@ pub fn remove_directory(
     };
     let oid = inode.oid;
     announce(oid);
-    let removal = Deferred { location, inode, action: Action::Remove, report: Box::new(|_, _| ()) };
+    let removal = Deferred {
+        location,
+        inode,
+        action: Action::Remove(Guard::default()),
+        report: Box::new(|_, _| ()),
+        since: Instant::now(),
+    };
     let is_removed = queue.commit_with(dfs, |tx, batch| {
         check_emptied(dfs, tx, oid, batch)?;
         // Only a file can outlive its name, so nothing is left to settle.
@@ -120,7 +141,7 @@ pub fn remove_directory(
 fn check_emptied(dfs: &Dfs, tx: TxRef, oid: ObjectId, batch: &[Deferred]) -> Result<()> {
     let inside = || batch.iter().filter(|change| change.location.parent == oid);
     let directory = Object::open(dfs.cont, oid, ObjectMode::ReadOnly)?;
-    let mut is_emptied = inside().all(|change| matches!(change.action, Action::Remove));
+    let mut is_emptied = inside().all(|change| matches!(change.action, Action::Remove(_)));
     let mut anchor = Anchor::default();
     while is_emptied && !anchor.is_eof() {
         let names = directory.list_dkeys(tx, &mut anchor, BATCH_MAX + 1, entry::NAME_MAX)?;

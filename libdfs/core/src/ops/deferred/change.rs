@@ -5,8 +5,11 @@ use crate::inode::links::{self, Released};
 use crate::layout::entry::{self, INODE, Inode, Time};
 use crate::layout::location::Location;
 use crate::mount::dfs::Dfs;
+use crate::mount::node::Tracked;
 use daos_api::{Array, Buffers, Extent, Object, ObjectMode, Presumed, Transfer, TxRef, UpdateValue};
 use daos_common::{Epoch, flags, head};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 /// What couldn't be stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,12 +33,28 @@ pub(super) struct Deferred {
     pub inode: Inode,
     pub action: Action,
     pub report: Report,
+    /// Before its lease was checked.
+    pub since: Instant,
 }
 
 pub(super) enum Action {
-    Create { data: Vec<u8> },
+    Create { data: Vec<u8>, parent: Arc<Tracked> },
     Set(Fields),
-    Remove,
+    Remove(Guard),
+}
+
+/// The epoch of the last write to a file that is to be removed. `None`: its contents don't matter.
+#[derive(Default)]
+pub(super) struct Guard(Mutex<Option<Epoch>>);
+
+impl Guard {
+    pub fn new(last_write: Epoch) -> Guard {
+        Guard(Mutex::new(Some(last_write)))
+    }
+
+    pub fn last_write(&self) -> MutexGuard<'_, Option<Epoch>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The attributes that have changed.
@@ -77,7 +96,7 @@ impl Fields {
 impl Deferred {
     /// The contents, if it is a new file.
     pub fn data(&self) -> Option<&[u8]> {
-        if let Action::Create { data } = &self.action { Some(data) } else { None }
+        if let Action::Create { data, .. } = &self.action { Some(data) } else { None }
     }
 
     /// What the entry holds afterwards.
@@ -85,7 +104,7 @@ impl Deferred {
         match self.action {
             Action::Create { .. } => Some(self.inode.clone()),
             Action::Set(fields) => Some(fields.applied_to(&self.inode)),
-            Action::Remove => None,
+            Action::Remove(_) => None,
         }
     }
 
@@ -93,7 +112,7 @@ impl Deferred {
         let loss = match self.action {
             Action::Create { .. } => Loss::File,
             Action::Set(_) => Loss::Attributes,
-            Action::Remove => Loss::Removal,
+            Action::Remove(_) => Loss::Removal,
         };
         (self.report)(loss, cause);
     }
@@ -111,26 +130,25 @@ impl Deferred {
         let precondition = if self.data().is_some() { Presumed::Absent } else { Presumed::Has(INODE, &seen) };
         directory.presume(tx, &self.location.name, precondition)?;
         let is_beside = head::of(self.inode.oid).is_some_and(|head| head::is_beside(head, self.location.parent));
-        self.write(dfs, tx, &directory, &self.inode, if dfs.has_heads && is_beside { flags::NOT_CROWDED } else { 0 })
+        self.write(dfs, tx, &directory, if dfs.has_heads && is_beside { flags::NOT_CROWDED } else { 0 })
     }
 
     /// Reads the entry, and changes it.
     ///
     /// # Errors
-    /// EIO: another client has taken, moved or removed the name.
+    /// EIO: another client has changed the entry.
     pub fn read_and_write(&self, dfs: &Dfs, tx: TxRef) -> Result<Released> {
         let directory = Object::open(dfs.cont, self.location.parent, ObjectMode::ReadWrite)?;
-        match entry::fetch(&directory, tx, &self.location.name)? {
-            None if self.data().is_some() => self.write(dfs, tx, &directory, &self.inode, 0),
-            Some(stored) if self.data().is_none() && stored.oid == self.inode.oid && stored.shared().is_none() => {
-                self.write(dfs, tx, &directory, &stored, 0)
-            }
-            _ => Errno::err(libc::EIO),
+        let expected = self.data().is_none().then_some(&self.inode);
+        if entry::fetch(&directory, tx, &self.location.name)?.as_ref() != expected {
+            return Errno::err(libc::EIO);
         }
+        self.write(dfs, tx, &directory, 0)
     }
 
-    fn write(&self, dfs: &Dfs, tx: TxRef, directory: &Object, inode: &Inode, insert_flags: u64) -> Result<Released> {
+    fn write(&self, dfs: &Dfs, tx: TxRef, directory: &Object, insert_flags: u64) -> Result<Released> {
         let name = &self.location.name[..];
+        let inode = &self.inode;
         match self.action {
             Action::Create { .. } => entry::insert(directory, tx, name, insert_flags, inode, b"", &[])?,
             Action::Set(fields) => {
@@ -142,7 +160,7 @@ impl Deferred {
                 ];
                 directory.update(tx, flags::WITH_PUNCH, name, &[(INODE, UpdateValue::Bytes(&around_id))])?;
             }
-            Action::Remove => {
+            Action::Remove(_) => {
                 directory.punch_dkey(tx, 0, name)?;
                 return links::release(dfs, tx, (directory, name), inode);
             }

@@ -1,14 +1,20 @@
 //! The commit of a batch, in up to three attempts: with preconditions; with reads; and entry by entry, so that only what fails is lost.
 
-use super::change::{Deferred, Loss};
+use super::change::{Action, Deferred, Loss};
 use crate::errno::{Errno, Result};
-use crate::inode::links::Released;
+use crate::inode::links::{Home, Released};
 use crate::mount::dfs::Dfs;
+use crate::mount::liveness::CHECKED_FOR;
 use crate::mount::transact::in_transaction;
-use daos_api::{NO_TX, Transaction, TxRef};
+use crate::ops::attr;
+use daos_api::{NO_TX, ObjectMode, Transaction, TxRef};
 use daos_common::Der;
+use std::time::Duration;
 
-/// Commits in one round trip, together with what `more` adds. `false`: nothing has happened.
+/// A lease lasts at least so long after it has allowed a change.
+pub(super) const LEASE_LEFT: Duration = Duration::from_millis(250);
+
+/// Commits without reading the entries, together with what `more` adds. `false`: nothing has happened.
 ///
 /// # Errors
 /// Those after which it may have taken effect.
@@ -60,8 +66,11 @@ pub(super) fn with_reads(dfs: &Dfs, batch: &[Deferred]) -> bool {
 }
 
 fn alone(dfs: &Dfs, change: &Deferred) -> Result<()> {
-    let released =
-        in_transaction(dfs, |tx| change.read_and_write(dfs, tx)).inspect_err(|error| change.report_lost(*error))?;
+    let released = in_transaction(dfs, |tx| {
+        check_unwritten(dfs, tx, std::slice::from_ref(change))?;
+        change.read_and_write(dfs, tx)
+    })
+    .inspect_err(|error| change.report_lost(*error))?;
     finish(dfs, std::slice::from_ref(change), vec![released]);
     change.write_data(dfs, NO_TX).inspect_err(|error| (change.report)(Loss::Data, *error))
 }
@@ -72,10 +81,36 @@ fn write_all(
     batch: &[Deferred],
     write_entry: fn(&Deferred, &Dfs, TxRef) -> Result<Released>,
 ) -> Result<Vec<Released>> {
+    check_unwritten(dfs, tx, batch)?;
     // The target of the first write leads, and checks by its last write whether a directory is crowded.
     batch.iter().try_for_each(|change| change.write_data(dfs, tx))?;
     let (new, existing): (Vec<_>, Vec<_>) = batch.iter().partition(|change| change.data().is_some());
     existing.into_iter().chain(new).map(|change| write_entry(change, dfs, tx)).collect()
+}
+
+/// Reads the files that are to be removed, so that the commit fails if one is written, however late it arrives.
+///
+/// # Errors
+/// EIO: one was written, perhaps by a client that found its name after the end of the lease.
+fn check_unwritten(dfs: &Dfs, tx: TxRef, batch: &[Deferred]) -> Result<()> {
+    let guarded = Vec::from_iter(batch.iter().filter_map(|change| match &change.action {
+        Action::Remove(guard) if guard.last_write().is_some() => Some((change, guard)),
+        _ => None,
+    }));
+    if guarded.is_empty() {
+        return Ok(());
+    }
+    let stats = attr::of_inodes(dfs, tx, &Vec::from_iter(guarded.iter().map(|(change, _)| change.inode.clone())))?;
+    for ((change, guard), stat) in guarded.into_iter().zip(stats) {
+        let mut last_write = guard.last_write();
+        match *last_write == Some(stat.object_epoch) {
+            true => {}
+            // Its writer had it open before the unlink, and may go on for ever.
+            false if change.since.elapsed() < LEASE_LEFT => *last_write = None,
+            false => return Errno::err(libc::EIO),
+        }
+    }
+    Ok(())
 }
 
 fn finish(dfs: &Dfs, batch: &[Deferred], released: Vec<Released>) {
@@ -85,8 +120,14 @@ fn finish(dfs: &Dfs, batch: &[Deferred], released: Vec<Released>) {
             Some(inode) => dfs.dentries.note(change.location.parent, &change.location.name, &inode),
             None => dfs.dentries.forget(change.location.parent, &change.location.name),
         }
-        if change.data().is_some() {
+        if let Action::Create { parent, .. } = &change.action {
             dfs.note_made(change.inode.oid);
+            // A removed directory refuses entries only until aggregation drops its punch.
+            if change.since.elapsed() >= CHECKED_FOR
+                && Home::find_tracked(dfs, NO_TX, parent, ObjectMode::ReadOnly).err() == Some(Errno(libc::ENOENT))
+            {
+                change.report_lost(Errno(libc::ENOENT));
+            }
         }
     }
 }

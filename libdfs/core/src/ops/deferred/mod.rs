@@ -4,8 +4,8 @@
 //! nothing. It has to commit before it reads what the batch changes, and before any change that isn't deferred.
 //!
 //! A batch is one transaction, and batches are committed one after another. So a mount that dies leaves a prefix of its changes. A batch
-//! that comes after the end of its lease still succeeds if its names lead to the same objects. It never replaces or removes another
-//! client's file: that change is reported as lost.
+//! that comes after the end of its lease still succeeds where its entries are as they were. It never replaces or removes what
+//! another client has stored meanwhile: that change is reported as lost.
 //!
 //! Cost: one commit for up to 64 entries, and a round trip for each directory's lease. A file's data is committed before its attributes
 //! change, since an explicit mtime names the epoch of the last write. Those attributes then go with the next batch.

@@ -43,6 +43,7 @@ struct State {
 /// Proof of a lease, until any is returned.
 pub(super) struct Permit {
     returns: u64,
+    pub since: Instant,
 }
 
 impl State {
@@ -77,16 +78,17 @@ impl Queue {
         self.state().changes().any(|change| change.inode.oid == oid)
     }
 
-    /// The time since the last change, if any waits for a commit.
-    pub fn idle_time(&self) -> Option<Duration> {
+    /// The time until the open batch is to be committed: when changes have paused, and well before any lease of it can end.
+    pub fn due_in(&self, pause: Duration) -> Option<Duration> {
         let state = self.state();
-        state.last_change.filter(|_| !state.open.is_empty()).map(|last| last.elapsed())
+        let due = (state.open.first()?.since + commit::LEASE_LEFT / 2).min(state.last_change? + pause);
+        Some(due.saturating_duration_since(Instant::now()))
     }
 
     /// Adds a write to a new file. `false`: it isn't new any more, or would get a hole or outgrow its head.
     pub fn write(&self, file: ObjectId, offset: u64, bytes: &[u8]) -> bool {
         let mut state = self.state();
-        let Some(Deferred { action: Action::Create { data }, inode, .. }) = state.open_change(file) else {
+        let Some(Deferred { action: Action::Create { data, .. }, inode, .. }) = state.open_change(file) else {
             return false;
         };
         if offset > data.len() as u64 || offset + bytes.len() as u64 > HEAD_BYTES.min(inode.chunk_bytes) {
@@ -140,7 +142,8 @@ impl Queue {
         let is_full = self.state().open.len() >= BATCH_MAX;
         self.commit_if(dfs, |change| is_full || change.location == *location);
         let state = self.state();
-        let permit = (state.defers() && dfs.writable).then_some(Permit { returns: state.returns });
+        let permit =
+            (state.defers() && dfs.writable).then_some(Permit { returns: state.returns, since: Instant::now() });
         drop(state);
         Ok(if permit.is_some() && dfs.cont.hold_exclusively(location.parent, &location.name)? { permit } else { None })
     }
@@ -164,9 +167,9 @@ impl Queue {
         let mut state = self.state();
         let change = state.open_change(oid)?;
         match &mut change.action {
-            Action::Create { data } if data.is_empty() => change.inode = fields.applied_to(&change.inode),
+            Action::Create { data, .. } if data.is_empty() => change.inode = fields.applied_to(&change.inode),
             Action::Set(earlier) => *earlier = fields.after(*earlier),
-            Action::Create { .. } | Action::Remove => return None,
+            Action::Create { .. } | Action::Remove(_) => return None,
         }
         change.outcome()
     }
