@@ -218,21 +218,31 @@ fn a_late_batch_spares_the_files_of_others() {
         let process = mount.process();
         let [ours, theirs] = [&mount, &other].map(|mount| mount.path(&name));
         fs::create_dir(&ours).expect("a directory");
-        ["replaced", "untouched", "last"].iter().try_for_each(|name| fs::write(ours.join(name), "old")).expect("files");
-        ["replaced", "untouched"].iter().try_for_each(|name| fs::remove_file(ours.join(name))).expect("unlinks");
+        ["replaced", "rewritten", "untouched", "last"]
+            .iter()
+            .try_for_each(|name| fs::write(ours.join(name), "old"))
+            .expect("files");
+        ["replaced", "rewritten", "untouched"]
+            .iter()
+            .try_for_each(|name| fs::remove_file(ours.join(name)))
+            .expect("unlinks");
         let mut file = File::create_new(ours.join("new")).expect("a file");
         file.write_all(b"ours").expect("a write");
         let stopped = Stopped::new(process);
         if fs::remove_file(theirs.join("replaced")).is_err() {
             return false;
         }
-        ["replaced", "new"].iter().try_for_each(|name| fs::write(theirs.join(name), "theirs")).expect("files");
+        ["replaced", "rewritten", "new"]
+            .iter()
+            .try_for_each(|name| fs::write(theirs.join(name), "theirs"))
+            .expect("files");
         drop(stopped);
         for outcome in [file.lock(), close(file), File::open(&ours).and_then(|directory| directory.sync_all())] {
             assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EIO)));
         }
-        let contents = ["replaced", "new", "untouched"].map(|name| fs::read_to_string(ours.join(name)).ok());
-        assert_eq!(contents, [Some("theirs".into()), Some("theirs".into()), None]);
+        let contents =
+            ["replaced", "rewritten", "new", "untouched"].map(|name| fs::read_to_string(ours.join(name)).ok());
+        assert_eq!(contents, [Some("theirs".into()), Some("theirs".into()), Some("theirs".into()), None]);
         true
     });
     assert!(was_late);
@@ -264,7 +274,7 @@ fn directories_know_of_deferred_changes() {
     }
 }
 
-/// Aim: at the quota, each new file is whole or its writer gets EDQUOT by the close; all can then be removed.
+/// Aim: at the quota, each new file is whole or its writer gets EDQUOT by the close. One that isn't whole replaces no other.
 #[test]
 fn new_files_report_the_quota() {
     if !there_is_fuse() {
@@ -278,7 +288,11 @@ fn new_files_report_the_quota() {
         let path = mount.path(&format!("top/{number}"));
         let mut file = File::create_new(&path)?;
         file.write_all(&[7; 30_000])?;
-        close(file).map(|()| assert_eq!(fs::metadata(path).expect("a stat").len(), 30_000))
+        let last = mount.path(&format!("top/{number}.whole"));
+        if fs::rename(path, &last).is_ok() {
+            assert_eq!(fs::metadata(last).expect("a stat").len(), 30_000);
+        }
+        close(file)
     });
     assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EDQUOT)));
     fs::remove_dir_all(mount.path("top")).expect("a removal");

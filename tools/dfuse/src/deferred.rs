@@ -64,6 +64,9 @@ impl Deferring<'_> {
     pub fn change(&self, inode: &Arc<Inode>, change: Change) -> Option<Stat> {
         let volume = &inode.volume;
         self.write_back.defer(volume, || {
+            inode.pending.check_created().ok()?;
+            // The kernel doesn't lock a directory that is being renamed within its parent.
+            let _no_renames = inode.is_directory().then(|| volume.renames.try_write()).transpose().ok()?;
             let Location { parent, name } = inode.node.location();
             let report = self.report(
                 self.tree.inodes.find(inode, parent).as_ref(),
@@ -140,7 +143,8 @@ impl Listeners {
             std::io::Error::from_raw_os_error(error.0)
         );
         if let Some(inode) = inode.as_ref().filter(|_| loss == Loss::File) {
-            inode.pending.not_created.get_or_init(|| error);
+            *locked(&inode.pending.not_created) = Some(error);
+            inode.pending.count_failure(error);
             removed::doubt(&inode.node);
         }
         for affected in inode.into_iter().chain(self.directory.upgrade()) {

@@ -121,6 +121,11 @@ impl Handles {
         locked(&self.open).remove(&number)
     }
 
+    /// Those that were opened for writing.
+    pub fn writable(&self) -> Vec<Arc<Handle>> {
+        locked(&self.open).values().filter(|handle| handle.is_writable).cloned().collect()
+    }
+
     /// The files that are open for writing, or mapped since they were.
     pub fn written(&self) -> Vec<Arc<Inode>> {
         locked(&self.open).values().filter(|handle| handle.is_writable).map(|handle| handle.inode.clone()).collect()

@@ -14,6 +14,7 @@ use crate::page_writes::PageWrites;
 use crate::pages::Pages;
 use crate::pending::Pending;
 use crate::routes::Route;
+use crate::sync::locked;
 use crate::truncation::Truncations;
 use crate::volume::Volume;
 use daos_api::Generation;
@@ -309,6 +310,7 @@ impl Inodes {
         let inode = inode.clone();
         drop(table);
         inode.node.learn_from(&node);
+        locked(&inode.pending.not_created).take();
         let (location, (told, was_shared)) = (node.location(), inode.known().told.clone());
         // Of a directory the kernel keeps one name, and none of a file that was known to have several.
         let keeps_old_name = !inode.is_directory() && !was_shared && (told != location || node.shared().is_some());

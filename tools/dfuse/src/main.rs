@@ -264,7 +264,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let readahead_bytes = if is_leased { readahead::KERNEL_BYTES } else { 2 * convert::TRANSFER_MAX };
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
     let (threads, write_back) = (Threads::new(threads), WriteBack::start(options.write_back(), kernel.clone())?);
-    let answers = Arc::new(Answers::new(tree, desk.clone(), write_back.clone(), threads.clone(), manner));
+    let answers = Arc::new(Answers::new(tree, desk.clone(), write_back, threads.clone(), manner));
     let weak_answers = Arc::downgrade(&answers);
     let service = Service { answers };
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
@@ -289,7 +289,6 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     }
     // The containers are closed when the session drops the service.
     let ran = session.run();
-    write_back.stop();
     // First, since it hands work to the spare threads.
     desk.close();
     keepers.into_iter().for_each(|keeper| drop(keeper.join()));

@@ -1,10 +1,11 @@
 //! A file's gathered writes that are not sent yet, and their failures. [`crate::write_back`] decides when they are sent.
 
 use crate::in_flight::InFlight;
+use crate::sync::locked;
 use daos_dfs::errno::Errno;
 use daos_dfs::ops::gather::Gathered;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
 /// What is held back of one file.
@@ -20,8 +21,8 @@ pub struct Pending {
     failures: AtomicU64,
     /// The errno value of the last of them.
     last_error: AtomicI32,
-    /// Why its deferred creation has failed.
-    pub not_created: OnceLock<Errno>,
+    /// Why its deferred creation has failed; until a lookup finds that it took effect after all.
+    pub not_created: Mutex<Option<Errno>>,
     /// Why a deferred change of its attributes, or of an entry in it, has failed; until an fsync has told that.
     pub lost_change: Mutex<Option<Errno>>,
 }
@@ -51,7 +52,13 @@ impl Pending {
     /// # Errors
     /// That of its deferred creation.
     pub fn check_created(&self) -> Result<(), Errno> {
-        self.not_created.get().copied().map_or(Ok(()), Err)
+        locked(&self.not_created).map_or(Ok(()), Err)
+    }
+
+    /// # Errors
+    /// [`Pending::lost_change`], once.
+    pub fn tell_lost_change(&self) -> Result<(), Errno> {
+        locked(&self.lost_change).take().map_or(Ok(()), Err)
     }
 
     /// Flushes that have failed so far.

@@ -28,6 +28,7 @@ use crate::threads::Threads;
 use crate::tree::Content;
 use daos_dfs::errno;
 use daos_dfs::layout::entry;
+use daos_dfs::layout::location::Location;
 use daos_dfs::mount::node::NodeKind;
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::locks::Lock;
@@ -110,6 +111,10 @@ impl Filesystem for Service {
         let _ = config.set_max_write(TRANSFER_MAX);
         let _ = config.set_max_background(BACKGROUND);
         Ok(())
+    }
+
+    fn destroy(&mut self) {
+        self.answers.write_back.stop();
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -285,8 +290,9 @@ impl Filesystem for Service {
                 false => own.tree.checking_directory(caller.thread, &new_parent, || Ok(())),
             };
             answered!(reply, own.tree.checking_directory(caller.thread, &parent, check_new_parent));
-            // A crash must not leave a part of the file under its new name.
-            own.write_back.flush_named(&parent, &name);
+            let source = Location::new(parent.node.oid, &name);
+            let is_source = |inode: &Inode| inode.volume.id == parent.volume.id && inode.node.location() == source;
+            answered!(reply, own.write_back.complete(&own.handles, is_source));
             let renamed = own.tree.rename(caller.thread, (&parent, &name), (&new_parent, &new_name), flags);
             if renamed != errno::Errno::err(libc::ESTALE) {
                 own.tree.retries.finished(caller.thread);
@@ -302,7 +308,7 @@ impl Filesystem for Service {
             answered!(reply, own.admit(caller, new_parent, Use::Write));
             let inode = answered!(reply, own.tree.inode(number.0));
             let new_parent = answered!(reply, own.tree.directory_to_fill(caller.thread, new_parent.0));
-            own.write_back.flush(&inode);
+            answered!(reply, own.write_back.complete(&own.handles, |open| open.number == inode.number));
             own.reply_entry(own.tree.link(&inode, &new_parent, &new_name), reply);
         });
     }
@@ -400,14 +406,18 @@ impl Filesystem for Service {
         });
     }
 
-    fn fsync(&self, request: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+    fn fsync(&self, request: &Request, _: INodeNo, handle: FileHandle, only_data: bool, reply: ReplyEmpty) {
         self.serve(request, move |own, _| {
             if !own.write_back.is_enabled() {
                 // An update is durable when it is acknowledged. By this answer the kernel stops asking, and programs see success. The
                 // interception libraries call fdatasync before each read, and rely on that being quick.
                 return reply.error(Errno::ENOSYS);
             }
-            answered!(reply, own.handles.get(handle.0).and_then(|handle| own.write_back.sync(&handle)));
+            let handle = answered!(reply, own.handles.get(handle.0));
+            answered!(reply, own.write_back.sync(&handle));
+            if !only_data || handle.inode.is_directory() {
+                answered!(reply, handle.inode.pending.tell_lost_change());
+            }
             reply.ok();
         });
     }

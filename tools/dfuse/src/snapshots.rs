@@ -64,6 +64,7 @@ pub fn create(
     }
     let text = str::from_utf8(name).map_err(|_| Errno(libc::EILSEQ))?;
     rights::check_write(live, caller).map_err(|error| refused("make", name, caller, error))?;
+    write_back.commit_all();
     for inode in handles.written().iter().filter(|inode| inode.volume.dfs.cont_uuid == live.dfs.cont_uuid) {
         // A file that another client has removed has no size, and is in no snapshot.
         match size::of(&inode.volume.dfs, &inode.node) {

@@ -406,6 +406,7 @@ impl Tree {
         check_changeable(from.0, from.1)?;
         check_changeable(to.0, to.1)?;
         let volume = same_volume(from.0, to.0)?;
+        let _renaming = volume.renames.read();
         volume.commit_deferred();
         let (old, new) = ((&from.0.node, from.1), (&to.0.node, to.1));
         if from.0.route() != to.0.route() && (is_directory(from.0, from.1)? || is_directory(to.0, to.1)?) {

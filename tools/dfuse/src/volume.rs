@@ -27,7 +27,7 @@ use daos_dfs::ops::{promise, space};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU64;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
@@ -67,6 +67,8 @@ pub struct Volume {
     pub locks: Locks,
     /// Changes of names and attributes that are yet to be committed.
     pub deferred: Queue,
+    /// Read-locked by each rename.
+    pub renames: RwLock<()>,
     /// Its files that are in use.
     pub claims: Arc<Claims>,
     /// UUID of the pool.
@@ -178,6 +180,7 @@ impl Volume {
             dfs,
             caching,
             locks: Locks::default(),
+            renames: RwLock::default(),
             deferred: Queue::new(|commit| {
                 let _scope = Wait::OF_MOUNT.enter();
                 commit();

@@ -7,7 +7,7 @@
 //! An error is told once through each handle, by its next write, fsync or close.
 
 use crate::convert::TRANSFER_MAX;
-use crate::handles::Handle;
+use crate::handles::{Handle, Handles};
 use crate::inodes::Inode;
 use crate::kernel::{Kernel, in_thread};
 use crate::log::log;
@@ -19,7 +19,6 @@ use crate::volume::Volume;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::ids::{TYPE_DIRECTORY, TYPE_FILE};
-use daos_dfs::layout::location::Location;
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::gather::{Gathered, Position};
@@ -163,12 +162,13 @@ impl WriteBack {
         if !self.is_enabled {
             return Ok(false);
         }
-        let mut state = locked(&inode.pending.state);
-        state.writes = state.writes.saturating_add(1);
         if matches!(position, Position::At(offset) if may_wait && volume.deferred.write(inode.node.oid, offset, data)) {
             return Ok(true);
         }
+        // Not under the lock, which a recall may need while the commit waits for another mount.
         volume.commit_deferred();
+        let mut state = locked(&inode.pending.state);
+        state.writes = state.writes.saturating_add(1);
         let is_wanted = may_wait
             && (data.len() <= SMALL_BYTES || position != Position::End)
             && state.writes > FIRST_WRITES
@@ -238,18 +238,28 @@ impl WriteBack {
     /// Stores a file's contents and all deferred changes of its container.
     ///
     /// # Errors
-    /// As [`WriteBack::close`]; that of a deferred change of this file, or in this directory.
+    /// As [`WriteBack::close`].
     pub fn sync(&self, handle: &Handle) -> Result<()> {
         handle.inode.volume.commit_deferred();
-        self.close(handle)?;
-        locked(&handle.inode.pending.lost_change).take().map_or(Ok(()), Err)
+        self.close(handle)
     }
 
-    /// Sends what is gathered of the file that has a name.
-    pub fn flush_named(&self, directory: &Inode, name: &[u8]) {
-        let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
-        let location = Location::new(directory.node.oid, name);
-        files.iter().filter(|inode| inode.node.location() == location).for_each(|inode| self.flush_gathered(inode));
+    /// Stores the contents of an open file that is about to get another name, where a part of it must not appear.
+    ///
+    /// # Errors
+    /// That of a write whose program hasn't heard of it yet.
+    pub fn complete(&self, handles: &Handles, is_it: impl Fn(&Inode) -> bool) -> Result<()> {
+        if !self.is_enabled {
+            return Ok(());
+        }
+        for handle in handles.writable().iter().filter(|handle| is_it(&handle.inode)) {
+            let pending = &handle.inode.pending;
+            self.flush_contents(&handle.inode);
+            if handle.failures_told.load(Ordering::Acquire) < pending.failures() {
+                return Err(pending.last_error());
+            }
+        }
+        Ok(())
     }
 
     /// Commits the deferred changes of all containers.
