@@ -12,7 +12,7 @@
 # make fixtures NAME=release  records stored systems, formats and interfaces that later versions have to keep
 #
 # make bench      figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
-# make bench-table  the last figures into the table of docs/performance.md
+# make bench-table  the last figures into the tables and the plot of docs/performance.md
 # make bench-interception  fio under the interception libraries, beside its dfs engine
 # make bench-s3   large GETs and PUTs through daos_s3, beside libdfs; SYSTEM="--size 8G --data-size 0" in memory
 # make bench-rooms  more figures of placement, store, data tier and metadata log, each alone
@@ -371,7 +371,9 @@ bench-s3:
 	@SPEED=1 compat-tests/consumers/s3.sh $(CURDIR)/target/stage-release $(or $(SYSTEM),--data-size 8G)
 
 bench-table:
-	@LD_LIBRARY_PATH=target/stage-release/lib target/stage-release/bin/daos_bench table --into docs/performance.md
+	@[ ! -e target/bench/results.json ] || LD_LIBRARY_PATH=target/stage-release/lib target/stage-release/bin/daos_bench table --into docs/performance.md
+	@python3 -B tools/bench/peers/tables.py
+	@scripts/plot.py
 
 # On tmpfs what is memory's; the data tier and the log on a disk.
 bench-rooms: setup

@@ -3,7 +3,7 @@
 # target/bench/results.json and prints them. Fails when something can't be measured. `daos_bench measure --help` names the parts.
 #   VOS_KEYS=10000000   dkeys in the store of part `store`: 4.5 GiB and a minute more
 #   SCALE=10            size of part `scale` in percent
-# The part `mounts` runs only if it is named: it installs CephFS and MooseFS (mounts/compare.py).
+# The parts `disk` and `mounts` run only if they are named: they need root, and `mounts` installs CephFS and MooseFS (peers/compare.py).
 # What a part needs beside the system is installed (Redis, RocksDB) or built (fio with its dfs engine, once).
 . "$(dirname "$0")/../../scripts/strict.sh"
 tree=$(realpath "$(dirname "$0")/../..")
@@ -21,11 +21,11 @@ fi
 
 # The parts on three engines with metadata on SSD; with one target, so that nothing else polls; with two, as the limits are given; with a data tier; with six engines;
 # with three, of which one is killed; without a system.
-ssd=() one=() two=() tier=() six=() three=() alone=() mounts=
+ssd=() one=() two=() tier=() six=() three=() alone=() peers=()
 for part in "$@"; do
     case $part in
     durable) ssd+=("$part") ;;
-    mounts) mounts=1 ;;
+    disk | mounts) peers+=("$part") ;;
     engine) two+=("$part") ;;
     fairness) tier+=("$part") ;;
     redundancy) six+=("$part") ;;
@@ -90,7 +90,9 @@ rm -rf "$memory/dev"
     daos_server dev "${dir[@]}" --engines 3 --targets 1 --size 64M --data-size 0 -- "${bench[@]}" "${three[@]}" || status=1
 rm -rf "$memory/dev"
 [ ${#alone[@]} = 0 ] || "${bench[@]}" "${alone[@]}" || status=1
-[ "$*" = mounts ] || daos_bench table --results "$results" $whole || status=1
-[ -z "$mounts" ] || TMPDIR=/var/tmp python3 -B tools/bench/mounts/compare.py || status=1
+[ $# = ${#peers[@]} ] || daos_bench table --results "$results" $whole || status=1
+for part in "${peers[@]}"; do
+    TMPDIR=/var/tmp python3 -B tools/bench/peers/compare.py "$part" || status=1
+done
 [ $status = 0 ] || echo "bench: NOT EVERYTHING COULD BE MEASURED: see the messages above" >&2
 exit $status

@@ -7,7 +7,8 @@
 //! that comes after the end of its lease still succeeds where its entries are as they were. It never replaces or removes what
 //! another client has stored meanwhile: that change is reported as lost.
 //!
-//! Cost: one commit for up to 64 entries, and a round trip for each directory's lease. A file's data is committed before its attributes
+//! Cost: one commit for up to 64 entries, a round trip for each directory's lease, and one of parallel reads for the files that are removed.
+//! A file's data is committed before its attributes
 //! change, since an explicit mtime names the epoch of the last write. Those attributes then go with the next batch.
 
 mod calls;

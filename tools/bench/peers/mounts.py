@@ -1,6 +1,6 @@
-"""workload.py SYSTEM DIRECTORY TREE: one round on a new file system. Its times, in milliseconds, go to DIRECTORY/times.json.
+"""mounts.py SYSTEM DIRECTORY: one round on a new file system. Its times, in milliseconds, go to DIRECTORY/figures.json.
 
-TREE is a tar file of sources. `compare.py` runs this in new namespaces.
+`compare.py` runs this in new namespaces.
 """
 
 import json
@@ -12,10 +12,13 @@ from enum import Enum, auto
 from pathlib import Path
 
 from systems import SYSTEMS, run
+from tables import TOP
 
+# 431 source files of release 0.2.
+TREE = ["0547249", "engine", "client"]
 # Longer than any of the systems lets the kernel cache names.
 PAUSE_S = 6
-SMALL_FILES_S = 6
+SMALL_FILES_S = 3
 
 
 class Start(Enum):
@@ -62,7 +65,9 @@ def small_file_ms(directory: Path, computing: int) -> float:
     return took / count * 1000
 
 
-def main(system: str, directory: Path, tree: str) -> None:
+def main(system: str, directory: Path) -> None:
+    tree = directory / "tree.tar"
+    run("git", "-C", TOP, "archive", "--output", tree, *TREE)
     point = directory / "mount"
     point.mkdir()
     mount = SYSTEMS[system](directory)
@@ -81,8 +86,8 @@ def main(system: str, directory: Path, tree: str) -> None:
     times["a small file with `fsync`"] = small_file_ms(point / "idle", 0)
     times["the same beside two computing processes for each core"] = small_file_ms(point / "busy", 2 * len(os.sched_getaffinity(0)))
     run("fusermount3", "-u", point)
-    (directory / "times.json").write_text(json.dumps(times))
+    (directory / "figures.json").write_text(json.dumps(times))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], Path(sys.argv[2]), sys.argv[3])
+    main(sys.argv[1], Path(sys.argv[2]))

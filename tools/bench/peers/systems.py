@@ -31,16 +31,20 @@ def write_settings(file: Path, settings: dict[str, object], heading: str = "") -
     return file
 
 
-def start_daos(directory: Path) -> list[str]:
-    """Like the others, it returns the command that mounts, without the mount point."""
+def start_engines(directory: Path, count: int) -> None:
     variables = directory / "variables"
-    sizes = ["--engines", str(SERVERS), "--targets", "1", "--size", "1G", "--data-size", "4G", "--md-on-ssd"]
+    sizes = ["--engines", str(count), "--targets", "1", "--size", "1G", "--data-size", "4G", "--md-on-ssd"]
     tell = ["sh", "-c", 'env -0 >"$0.new" && mv "$0.new" "$0" && exec sleep infinity', str(variables)]
     server = subprocess.Popen(["daos_server", "dev", *sizes, "--dir", directory / "daos", "--", *tell])
     wait_until("daos_server is up", lambda: variables.exists() or server.poll() is not None)
     for assignment in filter(None, variables.read_text().split("\0")):
         name, _, value = assignment.partition("=")
         os.environ[name] = value
+
+
+def start_daos(directory: Path) -> list[str]:
+    """Like the others, it returns the command that mounts, without the mount point."""
+    start_engines(directory, SERVERS)
     run("daos", "container", "create", "dev", "bench", "--type=POSIX", "--properties=rd_lvl:rank,rd_fac:1")
     return ["dfuse", "--pool=dev", "--container=bench"]
 

@@ -1,0 +1,65 @@
+"""tables.py: puts the last figures of `compare.py` into docs/performance.md, as medians with their ranges."""
+
+import json
+import statistics
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+TOP = Path(__file__).resolve().parents[3]
+RESULTS = TOP / "target/bench"
+HEADINGS = {"daos": "here", "write-back": "with write-back", "cephfs": "CephFS", "moosefs": "MooseFS", "fio": "fio"}
+
+#: By system and row.
+Round = dict[str, dict[str, float]]
+
+
+class Part(NamedTuple):
+    ours: list[str]
+    #: Speeds are multiples of the first one's.
+    peers: list[str]
+    #: Otherwise rates.
+    has_times: bool
+
+
+PARTS = {"mounts": Part(["daos", "write-back"], ["cephfs", "moosefs"], has_times=True), "disk": Part(["daos"], ["fio"], has_times=False)}
+
+
+def spread(values: list[float]) -> str:
+    median = statistics.median(values)
+    form = ",.0f" if median >= 20 else ".1f" if median >= 1 else ".2f"
+    return f"{median:{form}} ({min(values):{form}} to {max(values):{form}})"
+
+
+def table(part: Part, rounds: list[Round]) -> str:
+    """A ratio is taken within each round."""
+    systems = list(rounds[0])
+    peer = part.peers[0]
+    compared = [system for system in systems if system in part.ours and peer in systems]
+    head = [HEADINGS[system] for system in systems] + [f"speed {HEADINGS[system]}, to {HEADINGS[peer]}'s" for system in compared]
+    rows = [["", *head], ["---", *["--:"] * len(head)]]
+    for row in rounds[0][systems[0]]:
+        figures = [[each[system][row] for each in rounds] for system in systems]
+        ratios = [[(each[system][row] / each[peer][row]) ** (-1 if part.has_times else 1) for each in rounds] for system in compared]
+        rows.append([row, *map(spread, figures + ratios)])
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+
+
+def main() -> None:
+    file = TOP / "docs/performance.md"
+    page = file.read_text("utf-8")
+    for name, part in PARTS.items():
+        results = RESULTS / f"{name}.json"
+        if not results.exists():
+            continue
+        rounds = json.loads(results.read_text())
+        if list(rounds[0]) != part.ours + part.peers:
+            sys.exit(f"{results} has other columns than the manual: run `make bench PARTS={name}` without SYSTEMS")
+        mark = f"<!-- {name} -->"
+        before, _, after = page.split(mark)
+        page = f"{before}{mark}\n\n{table(part, rounds)}\n\n{mark}{after}"
+    file.write_text(page, "utf-8")
+
+
+if __name__ == "__main__":
+    main()
