@@ -262,7 +262,7 @@ mod tests {
             assert!(meaning != info.description && DESCRIPTION_COLUMN + meaning.len() <= COLUMNS, "{}", info.key);
         }
         let text = properties_text(CONTAINER, PropertyUse::Create);
-        for default in ["crc32", "32KiB", "compact", "the pool's"] {
+        for default in ["crc32", "4KiB with a data tier, else 32KiB", "compact", "the pool's"] {
             assert!(text.contains(&format!("[default: {default}]")), "{text}");
         }
     }
