@@ -236,8 +236,8 @@ def pool_grows_while_extended(site, row):
 @drill("a pool needs more room")
 def unequal_hosts_fill(site, row):
     site.shapes = {number: Shape(targets=2 << number % 3, disks=0) for number in range(12)}
-    # That is 14 GiB of memory. On smaller targets, with only some dozen shards on each, chance decides when the first is full.
-    site.start(hosts=12, pool="--scm-size 2GiB")
+    # It grows to 14 GiB of memory. On smaller targets, with only some dozen shards on each, chance decides when the first is full.
+    site.start(hosts=12, pool="--scm-size 1536MiB")
     site.load.kill()
     failures = (site.files("fill", f"fill{turn}-", 20) for turn in range(99))
     assert list(next(filter(None, failures)).values()) == [errno.ENOSPC]
@@ -247,8 +247,8 @@ def unequal_hosts_fill(site, row):
     assert used >= 0.85, site.faults
     site.await_fault("refused_writes", "pool tank")
     row.run("query usage")
-    assert row.attempt("--scm-size", meta="2200MiB", data="8GiB").returncode != 0, "hosts without disks got a data tier"
-    row.run("--size", size="16GB")
+    assert row.attempt("--scm-size", meta="1920MiB", data="8GiB").returncode != 0, "hosts without disks got a data tier"
+    row.run("--size", size="15GB")
     assert site.files("fill", "more", 4) == {}
     site.start_load()
 
