@@ -1,7 +1,7 @@
 //! One call under way: the event, what the call uses, and who waits for it, at one place in memory until the event has ended.
 
-use crate::check;
-use daos_common::Result;
+use crate::{check, failure};
+use daos_common::{Der, Error, Result};
 use daos_sys as sys;
 use std::cell::UnsafeCell;
 use std::future::Future;
@@ -25,6 +25,8 @@ struct Operation<A: ?Sized> {
 struct Progress {
     /// The result, once there is one.
     ended: Option<i32>,
+    /// Why it has failed, if that is known.
+    reason: Option<Error>,
     waker: Option<Waker>,
     /// While the event is under way: the operation stays, whatever becomes of the future.
     itself: Option<Arc<Operation<dyn Send>>>,
@@ -75,6 +77,8 @@ pub(super) unsafe fn launch<A: Send + 'static>(
     // SAFETY: the event stays at its place until `end`, or until it turns out that there is nothing to wait for.
     let mut rc = unsafe { sys::daos_event_init(event, eq, ptr::null_mut()) };
     if rc == 0 {
+        // SAFETY: the event is ready. If this fails, the call does without its reason.
+        unsafe { sys::daos_event_register_comp_cb(event, Some(keep_reason), ptr::null_mut()) };
         // The event may end before the call returns.
         operation.progress().itself = Some(operation.clone());
         // SAFETY: nobody else has the arguments yet.
@@ -92,6 +96,18 @@ pub(super) unsafe fn launch<A: Send + 'static>(
         drop(itself);
     }
     UnderWay { operation: Some(operation), what }
+}
+
+/// Takes the reason of a failure at the completion. libdaos keeps only the last one of each thread, and a poll may end many calls.
+///
+/// # Safety
+/// It is a callback of an event of [`launch`].
+unsafe extern "C" fn keep_reason(_: *mut std::ffi::c_void, event: *mut sys::daos_event_t, rc: i32) -> i32 {
+    if let Some(code) = Der::from_number(rc).filter(|_| rc != 0) {
+        // SAFETY: as in `end`, which comes later.
+        unsafe { &*event.cast::<Operation<()>>() }.progress().reason = failure::last(rc, code);
+    }
+    0
 }
 
 /// Ends the operation of an event and wakes who waits for it.
@@ -131,6 +147,9 @@ impl<A: Send> Future for UnderWay<A> {
             self.operation = Some(operation);
             return Poll::Pending;
         };
+        if let Some(reason) = progress.reason.take() {
+            return Poll::Ready(Err(failure::in_context(reason, self.what)));
+        }
         drop(progress);
         Poll::Ready(check(rc, self.what).map(|()| Ended(operation)))
     }
