@@ -297,3 +297,21 @@ fn new_files_report_the_quota() {
     assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EDQUOT)));
     fs::remove_dir_all(mount.path("top")).expect("a removal");
 }
+
+/// Aim: the close of a copy of a descriptor, as by a child process, leaves the error of a write for the writer's fsync.
+#[test]
+fn a_close_does_not_hide_an_error() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1", "--size", "64M"]);
+    ask(&system, "daos", &["container", "set-prop", "dev", "dev", "quota_bytes:4MiB"]);
+    let mount = Mount::new(&system, "mount", WRITE_BACK);
+    let mut file = File::create_new(mount.path("file")).expect("a file");
+    let outcome = (1..1000).try_for_each(|writes| {
+        file.write_all(&[7; 64 << 10])?;
+        drop(file.try_clone()?);
+        file.sync_all().map(|()| assert_eq!(file.metadata().expect("a stat").len(), writes * (64 << 10)))
+    });
+    assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EDQUOT)));
+}

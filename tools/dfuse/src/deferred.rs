@@ -137,8 +137,11 @@ impl Listeners {
             Loss::Attributes => "change of attributes",
             Loss::Removal => "removal",
         };
+        let place = self.directory.upgrade().map_or_else(String::new, |it| {
+            format!(" in directory \"{}\" (inode {})", it.node.location().name.escape_ascii(), it.shown_number)
+        });
         log!(
-            "the deferred {what} of \"{}\" has failed: {}",
+            "the deferred {what} of \"{}\"{place} has failed: {}",
             self.name.escape_ascii(),
             std::io::Error::from_raw_os_error(error.0)
         );

@@ -4,7 +4,8 @@
 //! That thread also sends them when their writer pauses, and does the same for [deferred changes](crate::deferred). It stores the lock
 //! tables that are due, too.
 //!
-//! An error is told once through each handle, by its next write, fsync or close.
+//! An error is told once through each handle, by its next write or fsync. Until then each close has it, too: that may be the
+//! close of a child process, which ignores it.
 
 use crate::convert::TRANSFER_MAX;
 use crate::handles::{Handle, Handles};
@@ -232,7 +233,7 @@ impl WriteBack {
             handle.inode.volume.commit_deferred();
         }
         self.flush_contents(&handle.inode);
-        check(handle)
+        peek(handle)
     }
 
     /// Stores a file's contents and all deferred changes of its container.
@@ -241,7 +242,8 @@ impl WriteBack {
     /// As [`WriteBack::close`].
     pub fn sync(&self, handle: &Handle) -> Result<()> {
         handle.inode.volume.commit_deferred();
-        self.close(handle)
+        self.flush_gathered(&handle.inode);
+        check(handle)
     }
 
     /// Stores the contents of an open file that is about to get another name, where a part of it must not appear.
@@ -253,11 +255,8 @@ impl WriteBack {
             return Ok(());
         }
         for handle in handles.writable().iter().filter(|handle| is_it(&handle.inode)) {
-            let pending = &handle.inode.pending;
             self.flush_contents(&handle.inode);
-            if handle.failures_told.load(Ordering::Acquire) < pending.failures() {
-                return Err(pending.last_error());
-            }
+            peek(handle)?;
         }
         Ok(())
     }
@@ -378,13 +377,21 @@ impl WriteBack {
 /// Has the handles of a file hear that writes have failed after they had returned.
 pub fn note_lost_writes(kernel: &Kernel, inode: &Arc<Inode>, error: Errno) {
     let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
-    log!("gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
+    log!("gathered writes to \"{}\" (inode {}) are lost: {cause}", name.escape_ascii(), inode.shown_number);
     inode.pending.count_failure(error);
     // The kernel's pages have what the file hasn't.
     let (kernel, inode) = (kernel.clone(), inode.clone());
     in_thread(move || _ = kernel.drop_pages(&inode));
 }
 
+/// The error that a handle has yet to hear of.
+fn peek(handle: &Handle) -> Result<()> {
+    let pending = &handle.inode.pending;
+    pending.check_created()?;
+    if handle.failures_told.load(Ordering::Acquire) < pending.failures() { Err(pending.last_error()) } else { Ok(()) }
+}
+
+/// As [`peek`], and it has heard of it then.
 fn check(handle: &Handle) -> Result<()> {
     let pending = &handle.inode.pending;
     pending.check_created()?;
