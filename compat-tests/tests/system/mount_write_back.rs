@@ -315,3 +315,18 @@ fn a_close_does_not_hide_an_error() {
     });
     assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EDQUOT)));
 }
+
+/// Aim: a descriptor with `O_PATH` shows the last size of a removed file, with and without write-back.
+#[test]
+fn a_removed_file_keeps_its_size() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    for mount in [Mount::new(&system, "plain", &[]), Mount::new(&system, "deferring", WRITE_BACK)] {
+        fs::write(mount.path("file"), "old").expect("a file");
+        let path = File::options().read(true).custom_flags(libc::O_PATH).open(mount.path("file")).expect("an open");
+        fs::remove_file(mount.path("file")).expect("an unlink");
+        assert_eq!(path.metadata().map(|found| (found.len(), found.nlink())).expect("a stat"), (3, 0));
+    }
+}

@@ -46,7 +46,10 @@ pub fn stat(inode: &Inode) -> Result<Stat> {
     }
     inode.commit_entry();
     let stat = match attr::stat_node(dfs, node) {
-        Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Stat { links: 0, ..inode.stat() },
+        Err(Errno(libc::ENOENT)) if is_removed_here(inode) => {
+            // The last ones may be older than its last write.
+            removed::stat_kept(dfs, node, inode.stat()).unwrap_or_else(|_| Stat { links: 0, ..inode.stat() })
+        }
         Err(Errno(libc::ENOENT)) if matches!(node.kind, NodeKind::File(_)) => {
             removed::stat_kept(dfs, node, inode.stat())?
         }
