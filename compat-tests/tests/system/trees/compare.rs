@@ -48,7 +48,8 @@ impl Comparison {
     fn begin(&mut self, pair: usize) {
         let first = Process { pair, worker: 0 };
         self.both(first, &Operation::new("chdir", &[], &["$/box"]));
-        self.both(first, &Operation::new("put", &[0, 100], &["$/box/first"]));
+        // libpil4dfs leaves a smaller one to dfuse.
+        self.both(first, &Operation::new("put", &[0, 70_000], &["$/box/first"]));
         let Pair { subject, setup, .. } = &mut self.pairs[pair];
         let has_libdaos = subject.ask(0, &Operation::new("attached", &[], &[])) == "1";
         let needs_libdaos = matches!(setup, Setup::Preloaded(_) | Setup::Standalone);
