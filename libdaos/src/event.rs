@@ -17,7 +17,8 @@
 //! Everything but the status is touched only under the lock of the event's queue. An event is in one list at a time:
 //! a child in its parent's, another in the running or completed list of its queue.
 
-use daos_common::{Der, Result};
+use crate::failure;
+use daos_common::{Der, Error, Result};
 use daos_sys::{DAOS_EVS_ABORTED, DAOS_EVS_COMPLETED, DAOS_EVS_READY, DAOS_EVS_RUNNING};
 use daos_sys::{daos_event_comp_cb_t, daos_event_t};
 use std::ffi::c_void;
@@ -273,6 +274,8 @@ fn take_callbacks(event: Event) -> Vec<Callback> {
 pub(crate) struct Completion {
     event: Event,
     rc: i32,
+    /// Of a failure, for the callbacks: other operations may fail before they run.
+    reason: Option<Error>,
     finisher: Option<Callback>,
     callbacks: Vec<Callback>,
 }
@@ -280,7 +283,18 @@ pub(crate) struct Completion {
 impl Completion {
     /// What is to be done for an event that ends with this result; under the queue's lock.
     pub(crate) fn new(event: Event, rc: i32) -> Completion {
-        Completion { event, rc, finisher: private(event).finisher.take(), callbacks: take_callbacks(event) }
+        Completion {
+            event,
+            rc,
+            reason: None,
+            finisher: private(event).finisher.take(),
+            callbacks: take_callbacks(event),
+        }
+    }
+
+    /// The same, if its result is what this thread has just answered.
+    pub(crate) fn with_last_reason(self) -> Completion {
+        Completion { reason: (self.rc != 0 && self.has_callbacks()).then(failure::last).flatten(), ..self }
     }
 
     /// Whether there is anything to call.
@@ -291,6 +305,9 @@ impl Completion {
     /// Calls the functions, without any lock: they may use every queue, also that of the event, which still runs. The first
     /// failure of one is the result of an operation that had none.
     pub(crate) fn call(&mut self) {
+        if let Some(reason) = self.reason.take() {
+            failure::keep(reason);
+        }
         if let Some(finisher) = self.finisher.take() {
             // SAFETY: the caller set it for this operation.
             let answer = unsafe { (finisher.function)(finisher.argument, self.event, self.rc) };

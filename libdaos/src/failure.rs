@@ -61,6 +61,14 @@ pub(crate) fn keep(error: Error) -> c_int {
     rc
 }
 
+/// The failure that was kept last.
+pub(crate) fn last() -> Option<Error> {
+    let last = take()?;
+    let error = last.error.clone();
+    put(last);
+    Some(error)
+}
+
 fn put(failure: Failure) {
     // A thread that is ending has nobody to tell.
     let _ = LAST.try_with(|last| last.set(Some(failure)));

@@ -356,7 +356,7 @@ impl Lists {
 
     /// An operation has ended: its event completes, at once or, if there are callbacks, after them.
     fn complete(&self, event: Event, result: Result<()>) {
-        self.end(Completion::new(event, answer(result)));
+        self.end(Completion::new(event, answer(result)).with_last_reason());
     }
 
     fn end(&self, completion: Completion) {
