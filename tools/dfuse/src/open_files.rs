@@ -95,7 +95,10 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
     let may_block = may_append || own.write_back.is_enabled() || removed::is_check_due(&handle.inode.node);
     let io = Io { _in_flight: in_flight, ..io };
     let write = move |own: &Answers, data: &[u8]| {
-        // It may have waited for a spare thread since the last check.
+        if own.write_back.is_enabled() && io.handle.inode.known().has_lockers {
+            io.handle.inode.volume.commit_deferred();
+        }
+        // It may have waited for that, or for a spare thread, since the last check.
         answered!(reply, own.desk.check(io.number, &io.handle, io.thread));
         if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             answered!(reply, files::refresh_mode(&io.handle.inode));

@@ -290,9 +290,10 @@ impl Filesystem for Service {
                 false => own.tree.checking_directory(caller.thread, &new_parent, || Ok(())),
             };
             answered!(reply, own.tree.checking_directory(caller.thread, &parent, check_new_parent));
-            let source = Location::new(parent.node.oid, &name);
-            let is_source = |inode: &Inode| inode.volume.id == parent.volume.id && inode.node.location() == source;
-            answered!(reply, own.write_back.complete(&own.handles, is_source));
+            let names = [Location::new(parent.node.oid, &name), Location::new(new_parent.node.oid, &new_name)];
+            let moving = &names[..if flags == RenameFlags::RENAME_EXCHANGE { 2 } else { 1 }];
+            let moves = |inode: &Inode| inode.volume.id == parent.volume.id && moving.contains(&inode.node.location());
+            answered!(reply, own.write_back.complete(&own.handles, moves));
             let renamed = own.tree.rename(caller.thread, (&parent, &name), (&new_parent, &new_name), flags);
             if renamed != errno::Errno::err(libc::ESTALE) {
                 own.tree.retries.finished(caller.thread);
@@ -687,6 +688,8 @@ impl Filesystem for Service {
             }
             own.write_back.flush(&inode);
             inode.volume.commit_deferred();
+            // A lock may have been lost meanwhile.
+            answered!(reply, own.handle_for_io(caller, handle));
             let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length);
             inode.note_content_change();
             inode.known().pages.outdate();

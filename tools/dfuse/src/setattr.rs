@@ -29,6 +29,10 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     let Wanted { mode, uid, gid, size, atime, mtime, handle, drop_privileges } = wanted;
     answered!(reply, own.admit(caller, number, Use::Write));
     let inode = answered!(reply, own.tree.inode_to_change(number.0));
+    if size.is_some() {
+        // Before the locks are checked, since it may take long.
+        inode.volume.commit_deferred();
+    }
     answered!(reply, size.and(handle).map(|handle| own.handle_for_io(caller, handle)).transpose());
     if size.is_some() && handle.is_none() {
         // truncate(2), by a name.

@@ -166,8 +166,11 @@ impl WriteBack {
         if matches!(position, Position::At(offset) if may_wait && volume.deferred.write(inode.node.oid, offset, data)) {
             return Ok(true);
         }
-        // Not under the lock, which a recall may need while the commit waits for another mount.
-        volume.commit_deferred();
+        // Not under the lock, which a recall may need while the commit waits for another mount. A write to a file with locks has
+        // committed before it checked those, and must not wait again.
+        if !inode.known().has_lockers || inode.size_if_new().is_some() {
+            volume.commit_deferred();
+        }
         let mut state = locked(&inode.pending.state);
         state.writes = state.writes.saturating_add(1);
         let is_wanted = may_wait

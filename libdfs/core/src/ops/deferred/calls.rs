@@ -91,6 +91,8 @@ pub fn unlink(
     let inode =
         stored(dfs, &location).ok()?.filter(|inode| inode.kind() != libc::S_IFDIR && inode.shared().is_none())?;
     let oid = inode.oid;
+    // First: a writer that closes the file meanwhile changes its epoch.
+    agrees(oid).then_some(())?;
     let mut guard = Guard::default();
     if inode.kind() == libc::S_IFREG {
         // A promise also shows that the file's targets answer, and that no other client is writing it.
@@ -99,9 +101,9 @@ pub fn unlink(
             .or_else(|| attr::stat_node(dfs, &node).ok().and_then(|_| promise::stat(dfs, &node)))?;
         guard = Guard::new(stat.object_epoch);
     }
-    (agrees(oid)
-        && queue.add(&permit, Deferred { location, inode, action: Action::Remove(guard), report, since: permit.since }))
-    .then_some(oid)
+    queue
+        .add(&permit, Deferred { location, inode, action: Action::Remove(guard), report, since: permit.since })
+        .then_some(oid)
 }
 
 /// Commits the queue, and in the same transaction removes a directory that is empty afterwards; its object. `announce` hears of that first.

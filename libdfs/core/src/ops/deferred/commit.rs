@@ -103,10 +103,12 @@ fn check_unwritten(dfs: &Dfs, tx: TxRef, batch: &[Deferred]) -> Result<()> {
     let stats = attr::of_inodes(dfs, tx, &Vec::from_iter(guarded.iter().map(|(change, _)| change.inode.clone())))?;
     for ((change, guard), stat) in guarded.into_iter().zip(stats) {
         let mut last_write = guard.last_write();
-        match *last_write == Some(stat.object_epoch) {
+        // The lease isn't returned before this commit, so it is still the same one.
+        let is_leased = || dfs.cont.hold_exclusively(change.location.parent, &change.location.name).unwrap_or(false);
+        match *last_write >= Some(stat.object_epoch) {
             true => {}
             // Its writer had it open before the unlink, and may go on for ever.
-            false if change.since.elapsed() < LEASE_LEFT => *last_write = None,
+            false if change.since.elapsed() < LEASE_LEFT || is_leased() => *last_write = None,
             false => return Errno::err(libc::EIO),
         }
     }
