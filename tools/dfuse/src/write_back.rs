@@ -1,8 +1,8 @@
 //! `--enable-wb-cache`: which writes are gathered ([`daos_dfs::ops::gather`]), when they are sent, and who hears of an error.
 //!
 //! They are sent before any other use of the file through this mount, and by one thread when their lease is recalled or about to end.
-//! That thread also sends them when their writer pauses, and does the same for [deferred changes](crate::deferred). It stores the lock
-//! tables that are due, too.
+//! That thread also sends them when their writer pauses, and stores the lock tables that are due. A second thread does the same for
+//! [deferred changes](crate::deferred), so that neither waits for the engines of the other.
 //!
 //! An error is told once through each handle, by its next write or fsync. Until then each close has it, too: that may be the
 //! close of a child process, which ignores it.
@@ -39,7 +39,7 @@ const FILES_MAX: usize = 64;
 /// A file's mtime is when its last write was sent, so that doesn't wait for much longer than this.
 const IDLE_TIME: Duration = Duration::from_millis(10);
 
-/// Work for the thread.
+/// Work for a thread.
 enum Event {
     /// The exclusive lease on an object has to be returned.
     Due(Weak<Volume>, ObjectId),
@@ -62,15 +62,18 @@ pub struct WriteBack {
     /// For writes that nobody waits for.
     queue: LazyQueue,
     events: mpsc::Sender<Event>,
+    /// For the thread of deferred changes.
+    directory_events: mpsc::Sender<Event>,
 }
 
 impl WriteBack {
-    /// Starts its thread, which ends with it.
+    /// Starts its threads, which end with it.
     ///
     /// # Errors
     /// What starting gives.
     pub fn start(is_enabled: bool, kernel: Kernel) -> std::io::Result<Arc<WriteBack>> {
         let (events, told) = mpsc::channel();
+        let (directory_events, told_of_directories) = mpsc::channel();
         let write_back = Arc::new(WriteBack {
             is_enabled,
             is_stopped: false.into(),
@@ -80,9 +83,23 @@ impl WriteBack {
             is_timer_set: false.into(),
             queue: LazyQueue::default(),
             events,
+            directory_events,
         });
-        let own = Arc::downgrade(&write_back);
-        std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
+        write_back.spawn("dfuse-flush", told, WriteBack::flush_idle)?;
+        if is_enabled {
+            write_back.spawn("dfuse-commit", told_of_directories, WriteBack::commit_idle)?;
+        }
+        Ok(write_back)
+    }
+
+    fn spawn(
+        self: &Arc<Self>,
+        name: &str,
+        told: mpsc::Receiver<Event>,
+        when_idle: fn(&WriteBack) -> Duration,
+    ) -> std::io::Result<()> {
+        let own = Arc::downgrade(self);
+        std::thread::Builder::new().name(name.into()).spawn(move || {
             let mut timeout = Duration::MAX;
             loop {
                 let event = told.recv_timeout(timeout);
@@ -95,11 +112,11 @@ impl WriteBack {
                         Duration::ZERO
                     }
                     Ok(Event::Gathering) => Duration::ZERO,
-                    Err(_) => own.commit_idle().min(own.flush_idle()),
+                    Err(_) => when_idle(&own),
                 };
             }
         })?;
-        Ok(write_back)
+        Ok(())
     }
 
     /// Whether writes may be gathered.
@@ -111,8 +128,12 @@ impl WriteBack {
     pub fn serve(&self, volume: &Arc<Volume>) -> bool {
         let Some(recalls) = &volume.recalls else { return false };
         recalls.watch_for_due(|| {
-            let (events, volume) = (self.events.clone(), Arc::downgrade(volume));
-            move |oid| drop(events.send(Event::Due(volume.clone(), oid)))
+            let [of_files, of_directories] = [self.events.clone(), self.directory_events.clone()];
+            let volume = Arc::downgrade(volume);
+            move |oid: ObjectId| {
+                let events = if oid.type_byte() == TYPE_DIRECTORY { &of_directories } else { &of_files };
+                let _ = events.send(Event::Due(volume.clone(), oid));
+            }
         });
         true
     }
@@ -128,7 +149,7 @@ impl WriteBack {
         if deferred.is_none() {
             volume.commit_deferred();
         } else if !self.is_timer_set.swap(true, Ordering::SeqCst) {
-            let _ = self.events.send(Event::Gathering);
+            let _ = self.directory_events.send(Event::Gathering);
         }
         deferred
     }
