@@ -140,18 +140,16 @@ impl Data {
             return self.fetch(request, size, reply);
         }
         let own = self.clone();
-        let answer = move || {
-            let io = inode.leases.begin_kernel_io(request.handle.role());
-            if let Some(data) = join(&blocks, &range).filter(|_| Version::of(&inode) == version) {
-                return request.end_read(&own.desk, &data, size, reply);
+        queues::start(async move {
+            let _io = inode.leases.begin_kernel_io(request.handle.role());
+            for block in &blocks {
+                block.arrival().await;
             }
-            drop(io);
-            own.fetch(request, size, reply);
-        };
-        match self.transfers.threads.block() {
-            Some(_blocked) => answer(),
-            None => self.transfers.threads.for_pages().hand_over(answer),
-        }
+            match join(&blocks, &range).filter(|_| Version::of(&inode) == version) {
+                Some(data) => request.end_read(&own.desk, &data, size, reply),
+                None => own.transfers.threads.for_pages().clone().hand_over(move || own.fetch(request, size, reply)),
+            }
+        });
     }
 
     fn fetch(&self, request: Io, size: usize, reply: ReplyData) {
@@ -244,7 +242,7 @@ impl Data {
     }
 }
 
-/// Waits for the bytes of a range that was read ahead.
+/// The bytes of a range that was read ahead.
 fn join<'a>(blocks: &'a [Arc<Block>], range: &Range<u64>) -> Option<Cow<'a, [u8]>> {
     let parts: Vec<_> = blocks.iter().map(|block| block.part(range)).collect::<Option<_>>()?;
     Some(if let [only] = parts[..] { only.into() } else { parts.concat().into() })

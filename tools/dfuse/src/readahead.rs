@@ -8,13 +8,16 @@
 use crate::convert::TRANSFER_MAX;
 use crate::inodes::Inode;
 use crate::queues;
+use crate::sync::locked;
 use daos_api::Generation;
 use daos_api::aio::Queue;
 use daos_dfs::ops::io;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
 
 /// The kernel's limit on a mount with leases.
 pub const KERNEL_BYTES: u32 = 256 << 10;
@@ -28,6 +31,16 @@ const AHEAD_MAX_BYTES: u64 = 4 * BLOCK_BYTES;
 const BLOCKS_MAX: usize = 256;
 
 static BLOCKS: AtomicUsize = AtomicUsize::new(0);
+/// Those that are under way.
+static FETCHING: AtomicUsize = AtomicUsize::new(0);
+
+/// Waits a while for the blocks that are under way, which keep their containers open.
+pub fn finish() {
+    let deadline = Instant::now() + Duration::from_secs(5);
+    while FETCHING.load(Ordering::Acquire) > 0 && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
 
 /// Stays the same only while a file's contents do.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,26 +64,48 @@ pub struct Block {
     range: Range<u64>,
     /// `None`: the read has failed, or was short.
     data: OnceLock<Option<Vec<u8>>>,
+    waiting: Mutex<Vec<Waker>>,
 }
 
 impl Block {
     fn fetch(inode: &Arc<Inode>, queue: Queue, range: Range<u64>) -> Arc<Block> {
+        FETCHING.fetch_add(1, Ordering::Relaxed);
         BLOCKS.fetch_add(1, Ordering::Relaxed);
-        let block = Arc::new(Block { range, data: OnceLock::new() });
+        let block = Arc::new(Block { range, data: OnceLock::new(), waiting: Mutex::default() });
         let own = block.clone();
         let inode = inode.clone();
         queues::start(async move {
             let bytes = (own.range.end - own.range.start) as usize;
             let read = io::read_queued(&inode.volume.dfs, &inode.node, &queue, own.range.start, bytes).await;
             own.data.get_or_init(|| read.ok().filter(|data| data.len() == bytes));
+            let waiting = std::mem::take(&mut *locked(&own.waiting));
+            waiting.into_iter().for_each(Waker::wake);
+            // Its container may close with it, which must not hold up the queue.
+            if let Some(last) = Arc::into_inner(inode) {
+                let _ = std::thread::Builder::new().name("dfuse-close".into()).spawn(move || drop(last));
+            }
+            FETCHING.fetch_sub(1, Ordering::Release);
         });
         block
     }
 
-    /// Waits for its part of a range.
+    /// Ends when its read has.
+    pub async fn arrival(&self) {
+        std::future::poll_fn(|context| {
+            let mut waiting = locked(&self.waiting);
+            if self.data.get().is_some() {
+                return Poll::Ready(());
+            }
+            waiting.push(context.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Its part of a range, after its arrival.
     pub fn part(&self, wanted: &Range<u64>) -> Option<&[u8]> {
         let at = |offset: u64| (offset.clamp(self.range.start, self.range.end) - self.range.start) as usize;
-        Some(&self.data.wait().as_ref()?[at(wanted.start)..at(wanted.end)])
+        Some(&self.data.get()?.as_ref()?[at(wanted.start)..at(wanted.end)])
     }
 }
 

@@ -19,6 +19,7 @@ use crate::names;
 use crate::open_files;
 use crate::outage::Wait;
 use crate::pages::{self, Occasion};
+use crate::readahead;
 use crate::readdir::{self, Name};
 use crate::reply::answered;
 use crate::rights::Use;
@@ -115,6 +116,7 @@ impl Filesystem for Service {
 
     fn destroy(&mut self) {
         self.answers.write_back.stop();
+        readahead::finish();
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
