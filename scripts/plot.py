@@ -30,8 +30,8 @@ def panels(page: str) -> dict[str, list[Bar]]:
     for cells in table(page, "Beside upstream"):
         system = cells[0] or system
         upstream.append(Bar(f"{system}: {cells[1]}", float(cells[-1])))
-    mount = [Bar(cells[0], float(cells[-1].split(";")[0])) for cells in table(page, "A mount beside CephFS and MooseFS")]
-    return {"Speed as a multiple of upstream's: libdfs, in memory": upstream, "Speed as a multiple of CephFS's: a mount, on disk": mount}
+    mount = [Bar(cells[0], float(cells[-2].split()[0])) for cells in table(page, "A mount beside CephFS and MooseFS")]
+    return {"Speed as a multiple of upstream's: libdfs, in memory": upstream, "Speed as a multiple of CephFS's: a default mount, on disk": mount}
 
 
 def x_of(ratio: float) -> int:
