@@ -6,7 +6,8 @@ stage=$(realpath "$1")
 models=$(realpath "$2")
 shift 2
 tests=$(realpath "$(dirname "$0")/..")
-"$tests/../scripts/install.sh" procps xz-utils
+"$tests/../scripts/install.sh" fuse3 procps xz-utils
+[ -w /dev/fuse ] || "$tests/../scripts/cannot-run.sh" "write-back in the histories" "/dev/fuse is missing, or not for this user"
 "$tests/consumers/environment.sh" pydaos
 environment=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/pydaos-python
 work=$(mktemp -d)

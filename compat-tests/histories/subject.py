@@ -2,6 +2,7 @@
 
 import enum
 import json
+import os
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -13,6 +14,7 @@ from mount import Mount
 from objects import Akeys, Objects
 from sharing import Clients
 from tree import Tree, run_model
+from write_back import change_with_write_back
 
 POOL = "dev"
 
@@ -89,6 +91,8 @@ class Subject:
             self.compare_any,
             self.random.choice([self.mount.aggregate, self.mount.aggregate, self.use_new_objects]),
         ]
+        if os.access("/dev/fuse", os.W_OK):
+            parts.append(lambda: change_with_write_back(self.files))
         if self.is_backed_up:
             parts.append(self.back_up)
         self.random.shuffle(parts)
