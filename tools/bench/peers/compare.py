@@ -1,6 +1,7 @@
-"""compare.py PART: runs `mounts.py` or `disk.py` on each of its systems, in alternating rounds. It needs root, and our programs in PATH.
+"""compare.py PART: runs PART.py on each of its systems, in alternating rounds. It needs root, and our programs in PATH.
 
 It prints a table, and keeps all figures in target/bench/PART.json. ROUNDS=5 and SYSTEMS="daos cephfs" choose what runs.
+Upstream takes part if UPSTREAM names the prefix that it is installed in.
 """
 
 import json
@@ -31,10 +32,14 @@ def measure(part: str, system: str) -> dict[str, float]:
 
 def main(part: str) -> None:
     known = PARTS[part].ours + PARTS[part].peers
-    systems = os.environ.get("SYSTEMS", "").split() or known
+    systems = os.environ.get("SYSTEMS", "").split() or [system for system in known if system != "upstream" or os.environ.get("UPSTREAM")]
     count = os.environ.get("ROUNDS", "5")
     if unknown := [system for system in systems if system not in known]:
         sys.exit(f"SYSTEMS: {unknown[0]!r} is unknown; choose from {', '.join(known)}")
+    if "upstream" in systems:
+        prefix = Path(os.environ.get("UPSTREAM", ""))
+        if not prefix.is_absolute() or not (prefix / "bin/daos_engine").exists():
+            sys.exit(f"UPSTREAM: {str(prefix)!r} is not an absolute path with bin/daos_engine; name the prefix of upstream's installation")
     if not count.isdecimal() or int(count) == 0:
         sys.exit(f"ROUNDS: {count!r} is not a positive number")
     if os.geteuid() != 0:

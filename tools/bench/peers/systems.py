@@ -31,22 +31,33 @@ def write_settings(file: Path, settings: dict[str, object], heading: str = "") -
     return file
 
 
-def start_engines(directory: Path, count: int) -> None:
+def start_engines(directory: Path, count: int, *, on_ssd: bool) -> None:
     variables = directory / "variables"
-    sizes = ["--engines", str(count), "--targets", "1", "--size", "1G", "--data-size", "4G", "--md-on-ssd"]
+    home = directory / "daos"
+    home.mkdir()
+    sizes = ["--engines", str(count), "--targets", "1"]
+    if on_ssd:
+        sizes += ["--size", "1G", "--data-size", "4G", "--md-on-ssd"]
+    else:
+        sizes += ["--size", "2G", "--data-size", "0"]
+        run("mount", "-t", "tmpfs", "-o", "huge=always,mode=0700", "tmpfs", home)
     tell = ["sh", "-c", 'env -0 >"$0.new" && mv "$0.new" "$0" && exec sleep infinity', str(variables)]
-    server = subprocess.Popen(["daos_server", "dev", *sizes, "--dir", directory / "daos", "--", *tell])
+    server = subprocess.Popen(["daos_server", "dev", *sizes, "--dir", home, "--", *tell])
     wait_until("daos_server is up", lambda: variables.exists() or server.poll() is not None)
     for assignment in filter(None, variables.read_text().split("\0")):
         name, _, value = assignment.partition("=")
         os.environ[name] = value
 
 
+def create_redundant_container() -> str:
+    run("daos", "container", "create", "dev", "bench", "--type=POSIX", "--properties=rd_lvl:rank,rd_fac:1")
+    return "bench"
+
+
 def start_daos(directory: Path) -> list[str]:
     """Like the others, it returns the command that mounts, without the mount point."""
-    start_engines(directory, SERVERS)
-    run("daos", "container", "create", "dev", "bench", "--type=POSIX", "--properties=rd_lvl:rank,rd_fac:1")
-    return ["dfuse", "--pool=dev", "--container=bench"]
+    start_engines(directory, SERVERS, on_ssd=True)
+    return ["dfuse", "--pool=dev", f"--container={create_redundant_container()}"]
 
 
 def start_daos_with_write_back(directory: Path) -> list[str]:

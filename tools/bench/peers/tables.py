@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 TOP = Path(__file__).resolve().parents[3]
 RESULTS = TOP / "target/bench"
-HEADINGS = {"daos": "here", "write-back": "with write-back", "cephfs": "CephFS", "moosefs": "MooseFS", "fio": "fio"}
+HEADINGS = {"daos": "here", "write-back": "with write-back", "cephfs": "CephFS", "moosefs": "MooseFS", "fio": "fio", "upstream": "upstream"}
 
 #: By system and row.
 Round = dict[str, dict[str, float]]
@@ -16,13 +16,19 @@ Round = dict[str, dict[str, float]]
 
 class Part(NamedTuple):
     ours: list[str]
-    #: Speeds are multiples of the first one's.
     peers: list[str]
+    #: The peers to which ratios are given.
+    yardsticks: list[str]
     #: Otherwise rates.
     has_times: bool
 
 
-PARTS = {"mounts": Part(["daos", "write-back"], ["cephfs", "moosefs"], has_times=True), "disk": Part(["daos"], ["fio"], has_times=False)}
+PARTS = {
+    "mounts": Part(["daos", "write-back"], ["cephfs", "moosefs"], ["cephfs"], has_times=True),
+    "disk": Part(["daos"], ["upstream", "fio"], ["upstream", "fio"], has_times=False),
+    "memory": Part(["daos"], ["upstream"], ["upstream"], has_times=False),
+    "redundant": Part(["daos"], ["upstream"], ["upstream"], has_times=False),
+}
 
 
 def spread(values: list[float]) -> str:
@@ -34,13 +40,12 @@ def spread(values: list[float]) -> str:
 def table(part: Part, rounds: list[Round]) -> str:
     """A ratio is taken within each round."""
     systems = list(rounds[0])
-    peer = part.peers[0]
-    compared = [system for system in systems if system in part.ours and peer in systems]
-    head = [HEADINGS[system] for system in systems] + [f"speed {HEADINGS[system]}, to {HEADINGS[peer]}'s" for system in compared]
+    compared = [(system, peer) for system in systems for peer in systems if system in part.ours and peer in part.yardsticks]
+    head = [HEADINGS[system] for system in systems] + [f"speed {HEADINGS[system]}, to {HEADINGS[peer]}'s" for system, peer in compared]
     rows = [["", *head], ["---", *["--:"] * len(head)]]
     for row in rounds[0][systems[0]]:
         figures = [[each[system][row] for each in rounds] for system in systems]
-        ratios = [[(each[system][row] / each[peer][row]) ** (-1 if part.has_times else 1) for each in rounds] for system in compared]
+        ratios = [[(each[system][row] / each[peer][row]) ** (-1 if part.has_times else 1) for each in rounds] for system, peer in compared]
         rows.append([row, *map(spread, figures + ratios)])
     return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
@@ -54,7 +59,7 @@ def main() -> None:
             continue
         rounds = json.loads(results.read_text())
         if list(rounds[0]) != part.ours + part.peers:
-            sys.exit(f"{results} has other columns than the manual: run `make bench PARTS={name}` without SYSTEMS")
+            sys.exit(f"{results} has other columns than the manual: run `make bench PARTS={name}` with UPSTREAM and without SYSTEMS")
         mark = f"<!-- {name} -->"
         before, _, after = page.split(mark)
         page = f"{before}{mark}\n\n{table(part, rounds)}\n\n{mark}{after}"

@@ -11,10 +11,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+#include "measure.h"
 
 #define DEPTH_MAX 64
-#define CHECK(call) check(call, #call)
 
 struct request {
 	daos_event_t event;
@@ -28,22 +28,6 @@ static dfs_obj_t *file;
 static bool       writes, is_random;
 static size_t     bytes, blocks, begun;
 static double     deadline;
-
-static void check(int rc, const char *call)
-{
-	if (rc != 0) {
-		fprintf(stderr, "%s: %d\n", call, rc);
-		exit(1);
-	}
-}
-
-static double now(void)
-{
-	struct timespec time;
-
-	clock_gettime(CLOCK_MONOTONIC, &time);
-	return time.tv_sec + time.tv_nsec / 1e9;
-}
 
 /* Begins the next operation, unless the run is over. Without an event it waits for it. */
 static bool begin(struct request *request, daos_event_t *event)
