@@ -303,3 +303,29 @@ fn mounts_by_fstab() {
         assert!(line.starts_with(&start) && line.contains("allow_other"), "{line}");
     }
 }
+
+/// Aim: a client that has been connected since before `dmg pool upgrade` recalls the leases of later mounts, shared and exclusive.
+#[test]
+fn handles_from_before_an_upgrade_recall() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    ask(&system, "dmg", &["pool", "destroy", "dev", "--recursive", "--force"]);
+    ask(&system, "dmg", &["pool", "create", "dev", "--scm-size=64M", "--properties=global_version:4,rd_fac:0"]);
+    ask(&system, "daos", &["container", "create", "dev", "dev", "--type=POSIX"]);
+    let old = Mount::new(&system, "old", &["--disable-caching"]);
+    fs::write(old.path("file"), "first").expect("written");
+    wait_until("the pool is upgraded", || {
+        ask(&system, "dmg", &["pool", "upgrade", "dev"]);
+        ask(&system, "dmg", &["pool", "query", "dev"])["pool_layout_ver"] != 4
+    });
+    let new = Mount::new(&system, "new", &["--enable-wb-cache"]);
+    let mode_on = |mount: &Mount| fs::metadata(mount.path("file")).expect("it exists").mode() & 0o777;
+    for (changer, looker, mode) in [(&old, &new, 0o600), (&new, &old, 0o640)] {
+        std::thread::sleep(QUIET);
+        mode_on(&new);
+        fs::set_permissions(changer.path("file"), fs::Permissions::from_mode(mode)).expect("changed");
+        assert_eq!(mode_on(looker), mode);
+    }
+}

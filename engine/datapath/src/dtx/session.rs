@@ -205,7 +205,7 @@ impl Session {
         part: &TxPart,
         wait: impl AsyncFnMut() -> Result<()>,
     ) -> Result<()> {
-        let written = part.writes.iter().filter(|_| self.grant.has_leases()).filter_map(|write| match write {
+        let written = part.writes.iter().filter(|_| self.grant.may_meet_leases()).filter_map(|write| match write {
             TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => Some(oid.oid),
             _ => None,
         });

@@ -70,7 +70,7 @@ impl Session {
     }
 
     fn may_meet_leases(&self, access: Access) -> bool {
-        self.shard.leases.concerns(access) && self.grant.has_leases()
+        self.shard.leases.concerns(access) && self.grant.may_meet_leases()
     }
 
     /// Registers the shard at the home of its file, if a change of its dkeys needs that.

@@ -34,6 +34,11 @@ impl Grant {
         self.layout.is_some_and(|layout| layout.is_posix && layout.is_upgraded)
     }
 
+    /// Whether its requests have to be checked against the leases of others. The pool may have been upgraded since it was granted.
+    pub fn may_meet_leases(&self) -> bool {
+        self.layout.is_none_or(|layout| layout.is_posix)
+    }
+
     /// # Errors
     /// `NO_PERM`: without the right to read data.
     pub fn check_read(&self) -> Result<()> {
