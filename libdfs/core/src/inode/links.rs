@@ -19,7 +19,7 @@ use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind, Tracked};
 use crate::mount::open_files::Removal;
 use crate::mount::transact::{at_one_epoch, in_transaction, presuming};
-use daos_api::{Extent, Object, ObjectMode, Presumed, TxRef, UpdateValue};
+use daos_api::{Extent, NO_TX, Object, ObjectMode, Presumed, TxRef, UpdateValue};
 use daos_common::flags;
 use daos_common::lost::FORGET_DKEY;
 
@@ -191,8 +191,7 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
         NodeKind::Symlink(target) => &target[..],
         NodeKind::File(_) | NodeKind::Special => &[],
     };
-    let inode = in_transaction(dfs, |tx| {
-        let (home, mut inode) = Home::find(dfs, tx, node, ObjectMode::ReadWrite)?;
+    let write = |tx, home: &Home, mut inode: Inode, xattrs: &[Xattr], insert_flags| {
         if inode.links() < links_min {
             return Errno::err(libc::ENOENT);
         }
@@ -200,12 +199,32 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
         if home.shared {
             store_links(home.object(), tx, &inode)?;
         } else {
-            share(dfs, tx, &home, &mut inode, target)?;
+            share(dfs, tx, home, &mut inode, target, xattrs)?;
         }
         let entry = Inode { class: 0, ..inode.clone() };
-        entry::insert(&directory.object, tx, new_name, flags::COND_DKEY_INSERT, &entry, target, &[])?;
+        entry::insert(&directory.object, tx, new_name, insert_flags, &entry, target, &[])?;
         Ok(inode)
-    })?;
+    };
+    let read_and_write = |tx| {
+        let (home, inode) = Home::find(dfs, tx, node, ObjectMode::ReadWrite)?;
+        let xattrs = if home.shared { Vec::new() } else { entry::fetch_xattrs(home.object(), tx, home.dkey())? };
+        write(tx, &home, inode, &xattrs, flags::COND_DKEY_INSERT)
+    };
+
+    // Most links are the second name of a file without extended attributes. Preconditions then save three round trips.
+    let mut linked = None;
+    if matches!(node.kind, NodeKind::File(_))
+        && node.shared().is_none()
+        && let Ok((home @ Home { shared: false, .. }, seen)) = Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite)
+    {
+        let presume = |tx, seen: &Inode| {
+            home.object.presume(tx, home.dkey(), Presumed::HasOnly(entry::INODE, &seen.pack()))?;
+            directory.object.presume(tx, new_name, Presumed::Absent)?;
+            write(tx, &home, seen.clone(), &[], 0)
+        };
+        linked = presuming(dfs, seen, presume, |_, seen| seen.clone())?;
+    }
+    let inode = linked.map_or_else(|| in_transaction(dfs, read_and_write), Ok)?;
     node.learn_shared(&inode);
     let Location { parent, name } = node.location();
     dfs.dentries.doubt(parent, &name);
@@ -213,10 +232,9 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
 }
 
 /// Moves what belongs to the file out of its only entry.
-fn share(dfs: &Dfs, tx: TxRef, home: &Home, inode: &mut Inode, target: &[u8]) -> Result<()> {
-    let xattrs = entry::fetch_xattrs(home.object(), tx, home.dkey())?;
-    let index = store_shared(dfs, tx, 0, inode, target, &xattrs)?;
-    for (akey, _) in &xattrs {
+fn share(dfs: &Dfs, tx: TxRef, home: &Home, inode: &mut Inode, target: &[u8], xattrs: &[Xattr]) -> Result<()> {
+    let index = store_shared(dfs, tx, 0, inode, target, xattrs)?;
+    for (akey, _) in xattrs {
         home.object().punch_akey(tx, 0, home.dkey(), akey)?;
     }
     let place = dfs.shared_inode_oid(inode.oid).hi.to_ne_bytes();
