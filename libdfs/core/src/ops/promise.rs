@@ -47,7 +47,8 @@ fn inode_of(dfs: &Dfs, node: &Node) -> Option<Inode> {
     inode(dfs, parent, &name)?.filter(|inode| inode.oid == node.oid && inode.shared() == node.shared())
 }
 
-fn inode(dfs: &Dfs, directory: ObjectId, name: &[u8]) -> Option<Option<Inode>> {
+/// What an entry holds; `Some(None)` if it doesn't exist.
+pub(crate) fn inode(dfs: &Dfs, directory: ObjectId, name: &[u8]) -> Option<Option<Inode>> {
     match dfs.cont.promise_inode::<INODE_BYTES>(directory, name)? {
         Promised::Inode(bytes) => Some(Some(Inode::unpack(&bytes))),
         Promised::Missing => Some(None),

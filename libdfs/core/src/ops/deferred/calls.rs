@@ -87,9 +87,13 @@ pub fn unlink(
     agrees: impl FnOnce(ObjectId) -> bool,
     report: Report,
 ) -> Option<ObjectId> {
+    // Other clients read a shared inode without the directory, so its lease wouldn't make them wait.
+    let is_deferrable = |inode: &Inode| inode.kind() != libc::S_IFDIR && inode.shared().is_none();
+    if promise::inode(dfs, location.parent, &location.name).flatten().is_some_and(|cached| !is_deferrable(&cached)) {
+        return None;
+    }
     let permit = queue.permit(dfs, &location).ok()??;
-    let inode =
-        stored(dfs, &location).ok()?.filter(|inode| inode.kind() != libc::S_IFDIR && inode.shared().is_none())?;
+    let inode = stored(dfs, &location).ok()?.filter(is_deferrable)?;
     let oid = inode.oid;
     // First: a writer that closes the file meanwhile changes its epoch.
     agrees(oid).then_some(())?;
