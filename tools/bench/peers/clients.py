@@ -58,10 +58,11 @@ class Clients:
     def small_files(self, container: str) -> dict[str, float]:
         return rates(subprocess.check_output([self.directory / "small_files", str(SECONDS), "dev", container]))
 
-    def small_files_on_mount(self, options: list[str], preload: str | None) -> dict[str, float]:
+    def small_files_on_mount(self, preload: str | None) -> dict[str, float]:
         point = self.directory / "mount"
         point.mkdir(exist_ok=True)
-        run("dfuse", "--pool=dev", "--container=dev", f"--mountpoint={point}", *options)
+        # Upstream's doesn't start on one core without a number of threads.
+        run("dfuse", "--pool=dev", "--container=dev", "--thread-count=4", point)
         directory = tempfile.mkdtemp(dir=point)
         variables = {**os.environ, "LD_PRELOAD": str(self.libraries / preload) if preload else ""}
         output = subprocess.check_output([self.directory / "small_files", str(SECONDS)], cwd=directory, env=variables)

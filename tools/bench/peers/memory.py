@@ -16,8 +16,8 @@ def main(system: str, directory: Path) -> None:
     clients = Clients(system, directory, 1, on_ssd=False)
     # Overwrites come last, since they leave work for aggregation.
     ways = {
-        "dfuse": clients.small_files_on_mount([], None),
-        "libpil4dfs": clients.small_files_on_mount([], "libpil4dfs.so"),
+        "dfuse": clients.small_files_on_mount(None),
+        "libpil4dfs": clients.small_files_on_mount("libpil4dfs.so"),
         "libdfs": clients.small_files("dev") | clients.transfers("dev", FILE_BYTES),
     }
     (directory / "figures.json").write_text(json.dumps({f"{way}: {row}": rate for way, rows in ways.items() for row, rate in rows.items()}))
