@@ -38,12 +38,13 @@ impl Mounted {
     }
 }
 
-/// A directory with `file`, which has a large extended attribute, and `linked`, whose second name is `sub/name`.
+/// A directory with `file`, which has a large extended attribute, `plain`, which has none, and `linked`, whose second name is `sub/name`.
 pub struct Fixture<'a> {
     pub dfs: &'a Dfs,
     pub top: Node,
     pub sub: Node,
     pub file: Node,
+    pub plain: Node,
     pub locks: Locks,
 }
 
@@ -55,7 +56,8 @@ impl<'a> Fixture<'a> {
         io::write_at(dfs, &file, SIZE - 50, &noise(50))?;
         xattr::set(dfs, &file, b"user.large", &noise(5000), 0)?;
         names::link(dfs, &make(dfs, &top, "linked", libc::S_IFREG, 0)?, &sub, b"name")?;
-        Ok(Fixture { dfs, top, sub, file, locks: Locks::default() })
+        let plain = make(dfs, &top, "plain", libc::S_IFREG, 0)?;
+        Ok(Fixture { dfs, top, sub, file, plain, locks: Locks::default() })
     }
 }
 
