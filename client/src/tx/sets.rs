@@ -3,6 +3,7 @@
 use crate::object::handle::Object;
 use crate::object::route::Route;
 use crate::runtime::memory::UserMemory;
+use daos_common::lost::FORGET_DKEY;
 use daos_common::placement::Layout;
 use daos_common::reach::Reach;
 use daos_common::{Epoch, Iod, Iods, Key, ObjectId, flags};
@@ -58,7 +59,11 @@ impl Change {
 
     /// Whether it only removes keys, values or extents.
     fn is_punch(&self) -> bool {
-        !matches!(self, Change::Update { iods, .. } if iods.iter().any(|iod| iod.size != 0))
+        match self {
+            Change::Update { iods, .. } => iods.iter().all(|iod| iod.size == 0),
+            // That dkey holds nothing. Each new shared inode punches it.
+            Change::Punch { dkeys, .. } => !matches!(&dkeys[..], [only] if only[..] == FORGET_DKEY[..]),
+        }
     }
 
     /// Whether it may use what a target keeps for removals.
