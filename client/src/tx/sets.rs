@@ -61,7 +61,7 @@ impl Change {
     fn is_punch(&self) -> bool {
         match self {
             Change::Update { iods, .. } => iods.iter().all(|iod| iod.size == 0),
-            // That dkey holds nothing. Each new shared inode punches it.
+            // A punch of this dkey only clears a loss record, and frees no space. A file's first hard link makes one.
             Change::Punch { dkeys, .. } => !matches!(&dkeys[..], [only] if only[..] == FORGET_DKEY[..]),
         }
     }

@@ -55,13 +55,13 @@ def main() -> None:
     page = file.read_text("utf-8")
     for name, part in PARTS.items():
         results = RESULTS / f"{name}.json"
-        if not results.exists():
+        mark = f"<!-- {name} -->"
+        if mark not in page or not results.exists():
             continue
         rounds = json.loads(results.read_text())
-        if list(rounds[0]) != part.ours + part.peers:
-            sys.exit(f"{results} has other columns than the manual: run `make bench PARTS={name}` with UPSTREAM and without SYSTEMS")
-        mark = f"<!-- {name} -->"
-        before, _, after = page.split(mark)
+        before, shown, after = page.split(mark)
+        if missing := [system for system, heading in HEADINGS.items() if f"| {heading} |" in shown and system not in rounds[0]]:
+            sys.exit(f"{results} lacks {', '.join(missing)}, which the manual shows: run `make bench PARTS={name}` with all its systems")
         page = f"{before}{mark}\n\n{table(part, rounds)}\n\n{mark}{after}"
     file.write_text(page, "utf-8")
 
