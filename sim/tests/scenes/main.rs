@@ -21,6 +21,7 @@ mod repair;
 mod scale;
 mod service_store;
 mod traffic;
+mod truncation;
 mod writing;
 
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};

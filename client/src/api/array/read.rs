@@ -3,6 +3,9 @@
 //! A read that finds no data up to its end asks for the array's size: beside the fetches if the handle has seen the end before, else
 //! after them. What lies between a chunk's data and that size is a hole, or was written after the fetch. So it is fetched once more, at
 //! the epoch of that size, unless the array is known not to have changed. A read of several chunks is not of one moment.
+//!
+//! The size comes from several targets, and a truncation may fall between their answers. So a gap that remains counts as a hole only if the
+//! array was that long at the epoch of the second fetch. That is one more query, for a sparse array that has just changed.
 
 use super::{Array, ArrayStat, ChunkPart, Range, ReadCount, TYPE_ARRAY_BYTE, finish_all, finish_all_in_order};
 use crate::object::split::Fetched;
@@ -15,14 +18,14 @@ use futures_util::future::join;
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// Reads in a row of an array that shrinks during each.
-const READ_TRIES: u32 = 4;
+/// An array that has shrunk during so many reads in a row is read at a fixed epoch.
+const READ_TRIES: u32 = 3;
 
-/// What happened to the size of an array during a read.
-enum Size {
-    Steady,
-    /// It was cut or removed: what was found before that would look like the end of a shorter array.
-    Shrunk,
+/// The result of one pass over the chunks.
+enum Attempt {
+    Done(ReadCount),
+    /// The array was cut or removed meanwhile, so what is missing may be no hole. It has the newest change that was seen.
+    Shrunk(Epoch),
 }
 
 impl Array {
@@ -40,13 +43,16 @@ impl Array {
     ) -> Result<ReadCount> {
         let view = &view.into();
         self.check_lengths(ranges, memory)?;
-        let mut tries_left = READ_TRIES;
+        let mut tries = 0;
+        let mut fixed = None;
         loop {
-            tries_left -= 1;
-            match self.read_once(context, view, ranges, memory).await? {
-                (_, Size::Shrunk) if tries_left > 0 => {}
-                (count, _) => return Ok(count),
-            }
+            tries += 1;
+            fixed = match self.read_once(context, fixed.as_ref().unwrap_or(view), ranges, memory).await {
+                Ok(Attempt::Done(count)) => return Ok(count),
+                Ok(Attempt::Shrunk(epoch)) => (tries >= READ_TRIES && epoch != 0).then_some(View::At(epoch)),
+                Err(error) if error.code() == Der::TX_RESTART && fixed.is_some() => None,
+                Err(error) => return Err(error),
+            };
         }
     }
 
@@ -56,12 +62,12 @@ impl Array {
         view: &View,
         ranges: &[Range],
         memory: &UserMemory,
-    ) -> Result<(ReadCount, Size)> {
+    ) -> Result<Attempt> {
         let parts = self.split(context, ranges, Some(memory))?;
         let wanted = ranges.iter().map(|range| range.cells).sum();
         if self.object.oid().type_byte() != TYPE_ARRAY_BYTE {
             self.fetch(context, view, &parts).await?;
-            return Ok((ReadCount { read: wanted, short: 0 }, Size::Steady));
+            return Ok(Attempt::Done(ReadCount { read: wanted, short: 0 }));
         }
         let end = ranges.iter().filter(|range| range.cells > 0).map(|range| range.index + range.cells).max();
         let before = self.last_end().filter(|_| matches!(view, View::Newest));
@@ -73,7 +79,7 @@ impl Array {
                     && size <= self.chunk_cells()
                 {
                     self.zero_holes(&parts[0], &first, size);
-                    return Ok((ReadCount::of(ranges, size), Size::Steady));
+                    return Ok(Attempt::Done(ReadCount::of(ranges, size)));
                 }
                 let rest =
                     if parts.len() > 1 { Box::pin(self.fetch(context, view, &parts[1..])).await? } else { Vec::new() };
@@ -87,54 +93,78 @@ impl Array {
         };
         let seen = parts.iter().zip(&found).filter_map(|(part, found)| self.data_end(part, found)).max();
         let has_gap = |size| parts.iter().zip(&found).any(|(part, found)| self.ends_early(part, found, size));
-        let mut sized_at = None;
-        let (size, is_unchanged) = match beside {
+        let is_newest = matches!(view, View::Newest);
+        let size = match beside {
             // A gap before the data may be of a cut between their fetches.
-            _ if end <= seen && !(matches!(view, View::Newest) && seen.is_some_and(has_gap)) => {
+            _ if end <= seen && !(is_newest && seen.is_some_and(has_gap)) => {
                 if beside.is_some() {
                     // Who reads just what others add needs no size.
                     *self.last_end() = None;
                 }
-                (0, false)
+                seen.unwrap_or(0)
             }
             // With a gap it may be of the time before the array was cut.
-            Some(size) if !has_gap(size) && seen <= Some(size) => (size, false),
+            Some(size) if !has_gap(size) && seen <= Some(size) => size,
             _ => {
-                let stat = self.end(context, view).await?;
-                sized_at = Some(stat.max_epoch);
-                let is_unchanged = before == Some((stat.size, stat.max_epoch));
-                match self.object.container.is_framed
-                    && matches!(view, View::Newest)
-                    && !is_unchanged
-                    && has_gap(stat.size)
-                {
-                    true => (Box::pin(self.size_at_its_epoch(context, stat)).await?, false),
-                    false => (stat.size, is_unchanged),
+                let mut stat = self.end(context, view).await?;
+                let may_have_changed = is_newest && before != Some((stat.size, stat.max_epoch));
+                // With frames, the stat has its size from a later request than its epoch.
+                if self.object.container.is_framed && may_have_changed && has_gap(stat.size) {
+                    stat.size = Box::pin(self.size_at_its_epoch(context, stat)).await?;
                 }
+                if is_newest && seen > Some(stat.size) {
+                    return Ok(Attempt::Shrunk(stat.max_epoch));
+                }
+                if may_have_changed && has_gap(stat.size) {
+                    // At the epoch of the size, unless that is long past: the array may have been cut again since.
+                    let then = if before.is_some() || is_recent(stat.max_epoch) {
+                        View::At(stat.max_epoch)
+                    } else {
+                        View::Newest
+                    };
+                    if !Box::pin(self.refetch_gaps(context, &then, stat, &parts, &mut found)).await? {
+                        return Ok(Attempt::Shrunk(stat.max_epoch));
+                    }
+                }
+                stat.size.max(seen.unwrap_or(0))
             }
         };
-        let change = if sized_at.is_some() && seen > Some(size) { Size::Shrunk } else { Size::Steady };
-        let size = size.max(seen.unwrap_or(0));
-        if matches!(view, View::Newest) && !is_unchanged && has_gap(size) {
-            let early = parts.iter().zip(&mut found).filter(|(part, found)| self.ends_early(part, found, size));
-            // At the epoch of the size, unless that is long past: the array may have been cut again since.
-            let then = sized_at.filter(|epoch| before.is_some() || is_recent(*epoch)).map_or(View::Newest, View::At);
-            let again = early.map(async |(part, found)| {
-                *found = match self.fetch_part(context, &then, part).await {
-                    Err(error) if error.code() == Der::TX_RESTART => self.fetch_part(context, view, part).await?,
-                    new => new?,
-                };
-                Ok(())
-            });
-            Box::pin(finish_all(again)).await?;
-        }
         for (part, found) in parts.iter().zip(&found) {
             self.zero_holes(part, found, size);
         }
-        Ok((ReadCount::of(ranges, size), change))
+        Ok(Attempt::Done(ReadCount::of(ranges, size)))
     }
 
-    /// The size at the epoch of a stat, if that is kept. With frames, the stat has its size from a later request than its epoch.
+    /// Fetches the parts again whose data ends before the size of a stat; whether all that is still missing are holes.
+    async fn refetch_gaps(
+        &self,
+        context: &Rc<Context>,
+        then: &View,
+        stat: ArrayStat,
+        parts: &[ChunkPart],
+        found: &mut [Fetched],
+    ) -> Result<bool> {
+        let early = parts.iter().zip(&mut *found).filter(|(part, found)| self.ends_early(part, found, stat.size));
+        let were_cut = early.map(async |(part, found)| {
+            let data_end = self.data_end(part, found);
+            *found = match self.fetch_part(context, then, part).await {
+                Err(error) if error.code() == Der::TX_RESTART => self.fetch_part(context, &View::Newest, part).await?,
+                new => new?,
+            };
+            Ok(self.data_end(part, found) < data_end)
+        });
+        if finish_all(were_cut).await?.contains(&true) {
+            return Ok(false);
+        }
+        let has_gap = parts.iter().zip(&*found).any(|(part, found)| self.ends_early(part, found, stat.size));
+        // An array that had long been unchanged had its gaps at the first fetch. With frames, the size is already that of its epoch.
+        if !has_gap || matches!(then, View::Newest) || self.object.container.is_framed {
+            return Ok(true);
+        }
+        Ok(self.size_at_its_epoch(context, stat).await? >= stat.size)
+    }
+
+    /// The size at the epoch of a stat, if that is kept.
     async fn size_at_its_epoch(&self, context: &Rc<Context>, stat: ArrayStat) -> Result<u64> {
         match self.size(context, View::At(stat.max_epoch)).await {
             Err(error) if error.code() == Der::TX_RESTART => Ok(stat.size),
