@@ -18,6 +18,8 @@
 #define DAOS_TF_READS_APART 0x100000000ULL
 /** Flag of daos_tx_open(): the files that it writes have never been written. The commit may answer -DER_UPDATE_AGAIN. */
 #define DAOS_TF_NEW_FILES 0x200000000ULL
+/** Flag of daos_tx_open(): it is no removal, even if it punches something, so quotas apply. */
+#define DAOS_TF_ADDS 0x400000000ULL
 
 /** Has ev_error of an event become a positive errno value. */
 void

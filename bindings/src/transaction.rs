@@ -62,7 +62,15 @@ impl Transaction {
     /// # Errors
     /// `NO_HDL`.
     pub fn open_for_new_files(cont: ContRef) -> Result<Transaction> {
-        Transaction::with_flags(cont, sys::DAOS_TF_NEW_FILES)
+        Transaction::with_flags(cont, sys::DAOS_TF_NEW_FILES | sys::DAOS_TF_ADDS)
+    }
+
+    /// Opens one that is no removal, even if it punches something: quotas apply, and it gets no space that is kept for removals.
+    ///
+    /// # Errors
+    /// `NO_HDL`.
+    pub fn open_for_additions(cont: ContRef) -> Result<Transaction> {
+        Transaction::with_flags(cont, sys::DAOS_TF_ADDS)
     }
 
     pub(crate) fn with_flags(cont: ContRef, flags: u64) -> Result<Transaction> {

@@ -8,7 +8,7 @@ use daos_client::Transaction;
 use daos_client::object::handle::OPEN_KEYS_EPOCH;
 use daos_client::object::handle::OPEN_LIST_AHEAD;
 use daos_client::object::handle::OPEN_NEVER_PUNCHED;
-use daos_client::tx::transaction::{NEW_FILES, READS_APART};
+use daos_client::tx::transaction::{ADDS, NEW_FILES, READS_APART};
 use daos_common::{Der, Key};
 use daos_sys::{d_iov_t, daos_epoch_t, daos_event_t, daos_handle_t, daos_key_t};
 use daos_wire::tx::Precondition;
@@ -134,6 +134,7 @@ daos_export::export! { Der;
 const _: () = assert!(
     daos_sys::DAOS_TF_READS_APART == READS_APART
         && daos_sys::DAOS_TF_NEW_FILES == NEW_FILES
+        && daos_sys::DAOS_TF_ADDS == ADDS
         && daos_sys::DAOS_OO_LIST_AHEAD == OPEN_LIST_AHEAD
         && daos_sys::DAOS_OO_KEYS_EPOCH == OPEN_KEYS_EPOCH
         && daos_sys::DAOS_OO_NEVER_PUNCHED == OPEN_NEVER_PUNCHED

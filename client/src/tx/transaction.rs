@@ -50,6 +50,8 @@ pub const ZERO_COPY: u64 = 1 << 1;
 pub const READS_APART: u64 = 1 << 32;
 /// The files that it writes have never been written, so nobody asks where they are. Their heads may refuse with `UPDATE_AGAIN`. For libdfs.
 pub const NEW_FILES: u64 = 1 << 33;
+/// It is no removal, even if it punches something: quotas apply, and it gets nothing of the space that is kept for removals. For libdfs.
+pub const ADDS: u64 = 1 << 34;
 
 /// How often an operation that meets others is begun anew.
 pub(crate) const RESTARTS_MAX: usize = 32;
@@ -170,12 +172,12 @@ impl Reading {
 }
 
 impl Transaction {
-    /// Opens a transaction; sends nothing. `flags`: [`READ_ONLY`], [`ZERO_COPY`], [`READS_APART`], [`NEW_FILES`].
+    /// Opens a transaction; sends nothing. `flags`: [`READ_ONLY`], [`ZERO_COPY`], [`READS_APART`], [`NEW_FILES`], [`ADDS`].
     ///
     /// # Errors
     /// `INVAL`: other flags, or [`READS_APART`] in one that has no commit to check them.
     pub fn open(container: &Arc<Container>, flags: u64) -> Result<Arc<Transaction>> {
-        if flags & !(READ_ONLY | ZERO_COPY | READS_APART | NEW_FILES) != 0
+        if flags & !(READ_ONLY | ZERO_COPY | READS_APART | NEW_FILES | ADDS) != 0
             || flags & READ_ONLY != 0 && flags & READS_APART != 0
         {
             return Err(Der::INVAL.err(format!("flags {flags:#x} of a transaction")));
@@ -624,8 +626,7 @@ impl State {
         }
         self.status = Status::Committing;
         let (reads, writes) = (std::mem::take(&mut self.reads), std::mem::take(&mut self.writes));
-        // New files get nothing of the space that is kept for removals.
-        let writes = if of.writes_new_files() { writes } else { mark_removal(writes) };
+        let writes = if of.flags & ADDS != 0 { writes } else { mark_removal(writes) };
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
         let read_version =

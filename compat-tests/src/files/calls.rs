@@ -35,6 +35,7 @@ pub const ADDING: &[Call] = &[
     ("mknod", |it| open::make_special(it.dfs, &it.top, b"new", S_IFIFO, 0, Ids::of_process()).map(drop)),
     ("link", |it| names::link(it.dfs, &it.file, &it.sub, b"new")),
     ("link a plain file", |it| names::link(it.dfs, &it.plain, &it.sub, b"new")),
+    ("link a tagged file", |it| names::link(it.dfs, &it.tagged, &it.sub, b"new")),
     ("link an unnamed file", |it| {
         names::link_unnamed(it.dfs, &open::make_unnamed(it.dfs, &it.top, 0o600, Ids::of_process())?.0, &it.top, b"new")
     }),

@@ -38,13 +38,15 @@ impl Mounted {
     }
 }
 
-/// A directory with `file`, which has a large extended attribute, `plain`, which has none, and `linked`, whose second name is `sub/name`.
+/// A directory with `file`, which has a large extended attribute, `tagged` with a small one, `plain` with none, and `linked`,
+/// whose second name is `sub/name`.
 pub struct Fixture<'a> {
     pub dfs: &'a Dfs,
     pub top: Node,
     pub sub: Node,
     pub file: Node,
     pub plain: Node,
+    pub tagged: Node,
     pub locks: Locks,
 }
 
@@ -57,7 +59,9 @@ impl<'a> Fixture<'a> {
         xattr::set(dfs, &file, b"user.large", &noise(5000), 0)?;
         names::link(dfs, &make(dfs, &top, "linked", libc::S_IFREG, 0)?, &sub, b"name")?;
         let plain = make(dfs, &top, "plain", libc::S_IFREG, 0)?;
-        Ok(Fixture { dfs, top, sub, file, plain, locks: Locks::default() })
+        let tagged = make(dfs, &top, "tagged", libc::S_IFREG, 0)?;
+        xattr::set(dfs, &tagged, b"user.small", b"tag", 0)?;
+        Ok(Fixture { dfs, top, sub, file, plain, tagged, locks: Locks::default() })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::layout::location::Location;
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind, Tracked};
 use crate::mount::open_files::Removal;
-use crate::mount::transact::{at_one_epoch, in_transaction, presuming};
+use crate::mount::transact::{at_one_epoch, in_adding_transaction, in_transaction, presuming};
 use daos_api::{Extent, NO_TX, Object, ObjectMode, Presumed, TxRef, UpdateValue};
 use daos_common::flags;
 use daos_common::lost::FORGET_DKEY;
@@ -224,7 +224,7 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
         };
         linked = presuming(dfs, seen, presume, |_, seen| seen.clone())?;
     }
-    let inode = linked.map_or_else(|| in_transaction(dfs, read_and_write), Ok)?;
+    let inode = linked.map_or_else(|| in_adding_transaction(dfs, read_and_write), Ok)?;
     node.learn_shared(&inode);
     let Location { parent, name } = node.location();
     dfs.dentries.doubt(parent, &name);

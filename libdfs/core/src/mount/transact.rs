@@ -60,8 +60,19 @@ pub fn at_one_epoch<T>(dfs: &Dfs, tx: TxRef, mut work: impl FnMut(TxRef) -> Resu
 ///
 /// # Errors
 /// As [`in_transaction`].
-pub fn in_container<T>(cont: ContRef, mode: TxMode, mut work: impl FnMut(TxRef) -> Result<T>) -> Result<T> {
-    let open = Transaction::open(cont, mode)?;
+pub fn in_container<T>(cont: ContRef, mode: TxMode, work: impl FnMut(TxRef) -> Result<T>) -> Result<T> {
+    until_committed(&Transaction::open(cont, mode)?, work)
+}
+
+/// As [`in_transaction`], for work that adds names and also punches something. It would otherwise pass quotas, as a removal does.
+///
+/// # Errors
+/// As [`in_transaction`].
+pub fn in_adding_transaction<T>(dfs: &Dfs, work: impl FnMut(TxRef) -> Result<T>) -> Result<T> {
+    until_committed(&Transaction::open_for_additions(dfs.cont)?, work)
+}
+
+fn until_committed<T>(open: &Transaction, mut work: impl FnMut(TxRef) -> Result<T>) -> Result<T> {
     loop {
         match work(open.tx()).and_then(|result| Ok(open.commit().map(|()| result)?)) {
             Err(Errno(libc::ERESTART)) => open.restart()?,

@@ -5,7 +5,7 @@ use crate::errno::{Errno, Result};
 use crate::inode::links::{Home, Released};
 use crate::mount::dfs::Dfs;
 use crate::mount::liveness::CHECKED_FOR;
-use crate::mount::transact::in_transaction;
+use crate::mount::transact::{in_adding_transaction, in_transaction};
 use crate::ops::attr;
 use daos_api::{NO_TX, ObjectMode, Transaction, TxRef};
 use daos_common::Der;
@@ -43,7 +43,10 @@ pub(super) fn with_preconditions(
 
 /// Commits what can be, and reports the rest; whether nothing was lost.
 pub(super) fn with_reads(dfs: &Dfs, batch: &[Deferred]) -> bool {
-    let mut last_error = match in_transaction(dfs, |tx| write_all(dfs, tx, batch, Deferred::read_and_write)) {
+    let write = |tx| write_all(dfs, tx, batch, Deferred::read_and_write);
+    let has_new_files = batch.iter().any(|change| change.data().is_some());
+    let together = if has_new_files { in_adding_transaction(dfs, write) } else { in_transaction(dfs, write) };
+    let mut last_error = match together {
         Ok(released) => {
             finish(dfs, batch, released);
             return true;
