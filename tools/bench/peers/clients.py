@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
+import uuid
 from pathlib import Path
 from typing import NamedTuple
 
@@ -63,11 +63,22 @@ class Clients:
         point.mkdir(exist_ok=True)
         # Upstream's doesn't start on one core without a number of threads.
         run("dfuse", "--pool=dev", "--container=dev", "--thread-count=4", point)
-        directory = tempfile.mkdtemp(dir=point)
-        variables = {**os.environ, "LD_PRELOAD": str(self.libraries / preload) if preload else ""}
-        output = subprocess.check_output([self.directory / "small_files", str(SECONDS)], cwd=directory, env=variables)
+        figures = self.small_files_below(point, {"LD_PRELOAD": str(self.libraries / preload)} if preload else {})
         run("fusermount3", "-u", point)
-        return rates(output)
+        return figures
+
+    def small_files_without_mount(self) -> dict[str, float]:
+        point = self.directory / "intercepted"
+        point.mkdir()
+        variables = {"D_IL_MOUNT_POINT": str(point), "D_IL_POOL": "dev", "D_IL_CONTAINER": "dev"}
+        figures = self.small_files_below(point, {**variables, "LD_PRELOAD": str(self.libraries / "libpil4dfs.so")})
+        # This fails if the files went to the local disk.
+        point.rmdir()
+        return figures
+
+    def small_files_below(self, top: Path, variables: dict[str, str]) -> dict[str, float]:
+        command = [str(self.directory / "small_files"), str(SECONDS), str(top / uuid.uuid4().hex)]
+        return rates(subprocess.check_output(command, env={**os.environ, **variables}))
 
 
 def rates(output: bytes) -> dict[str, float]:

@@ -18,6 +18,7 @@ def main(system: str, directory: Path) -> None:
     ways = {
         "dfuse": clients.small_files_on_mount(None),
         "libpil4dfs": clients.small_files_on_mount("libpil4dfs.so"),
+        "libpil4dfs without a mount": clients.small_files_without_mount(),
         "libdfs": clients.small_files("dev") | clients.transfers("dev", FILE_BYTES),
     }
     (directory / "figures.json").write_text(json.dumps({f"{way}: {row}": rate for way, rows in ways.items() for row, rate in rows.items()}))

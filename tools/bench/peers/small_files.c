@@ -1,5 +1,5 @@
 /*
- * small_files SECONDS POOL CONT, or small_files SECONDS: creates small files for that long, through libdfs or in the working directory.
+ * small_files SECONDS POOL CONT, or small_files SECONDS DIRECTORY: creates small files for that long, through libdfs or in a new directory.
  * Then it stats, reads and unlinks all in scattered order, and prints the four rates in files per second.
  *
  * With libdfs each phase has a new mount. It uses only upstream's API.
@@ -7,6 +7,7 @@
 #include <daos.h>
 #include <daos_fs.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -22,6 +23,7 @@ enum phase { CREATE, STAT, READ, UNLINK, PHASES };
 static char       data[FILE_BYTES];
 static dfs_t     *dfs;
 static dfs_obj_t *directory;
+static char      *prefix;
 
 static void by_libdfs(enum phase phase, const char *name)
 {
@@ -47,18 +49,20 @@ static void by_libdfs(enum phase phase, const char *name)
 static void by_posix(enum phase phase, const char *name)
 {
 	struct stat status;
+	char        path[PATH_MAX];
 	int         file;
 
+	snprintf(path, sizeof(path), "%s/%s", prefix, name);
 	if (phase == CREATE) {
-		file = open(name, O_WRONLY | O_CREAT | O_EXCL, 0644);
+		file = open(path, O_WRONLY | O_CREAT | O_EXCL, 0644);
 		CHECK(write(file, data, FILE_BYTES) != FILE_BYTES || close(file));
 	} else if (phase == STAT) {
-		CHECK(stat(name, &status) || status.st_size != FILE_BYTES);
+		CHECK(stat(path, &status) || status.st_size != FILE_BYTES);
 	} else if (phase == READ) {
-		file = open(name, O_RDONLY);
+		file = open(path, O_RDONLY);
 		CHECK(read(file, data, FILE_BYTES) != FILE_BYTES || close(file));
 	} else {
-		CHECK(unlink(name));
+		CHECK(unlink(path));
 	}
 }
 
@@ -82,8 +86,10 @@ static void run(void (*call)(enum phase, const char *), enum phase phase, double
 
 int main(int argc, char **argv)
 {
-	CHECK(argc != 2 && argc != 4);
-	if (argc == 2) {
+	CHECK(argc != 3 && argc != 4);
+	if (argc == 3) {
+		CHECK(mkdir(argv[2], 0755));
+		prefix = argv[2];
 		for (enum phase phase = CREATE; phase < PHASES; phase++)
 			run(by_posix, phase, atof(argv[1]));
 		return 0;
