@@ -119,6 +119,12 @@ pub fn split() {
             other.as_ref().aggregate().expect("aggregation");
             stale.write_bytes(NO_TX, &[(2, b"hidden"), (3 * CHUNK, b"far")]).is_ok()
         });
+        // Data behind the end looks like a truncation, which a read must not wait out.
+        other.as_ref().aggregate().expect("aggregation");
+        let reader = Place { cont: other, pool: crate::pool(), name: place.name.clone() };
+        let dfs = reader.mount(false);
+        let file = open(&dfs, &dfs.root, "split", libc::O_RDONLY).expect("the file");
+        io::read_at(&dfs, &file, 3 * CHUNK, &mut [0; 100]).expect("a read");
         oid
     };
     let Place { pool, cont, name } = place;

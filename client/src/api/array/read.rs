@@ -11,6 +11,7 @@ use super::{Array, ArrayStat, ChunkPart, Range, ReadCount, TYPE_ARRAY_BYTE, fini
 use crate::object::split::Fetched;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
+use crate::tx::transaction::RESTARTS_MAX;
 use crate::tx::view::View;
 use daos_common::{Der, Epoch, Result, flags};
 use daos_wire::object::Summary;
@@ -19,7 +20,7 @@ use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// An array that has shrunk during so many reads in a row is read at a fixed epoch.
-const READ_TRIES: u32 = 3;
+const READ_TRIES: usize = 3;
 
 /// The result of one pass over the chunks.
 enum Attempt {
@@ -43,10 +44,8 @@ impl Array {
     ) -> Result<ReadCount> {
         let view = &view.into();
         self.check_lengths(ranges, memory)?;
-        let mut tries = 0;
         let mut fixed = None;
-        loop {
-            tries += 1;
+        for tries in 1..=RESTARTS_MAX {
             fixed = match self.read_once(context, fixed.as_ref().unwrap_or(view), ranges, memory).await {
                 Ok(Attempt::Done(count)) => return Ok(count),
                 Ok(Attempt::Shrunk(epoch)) => (tries >= READ_TRIES && epoch != 0).then_some(View::At(epoch)),
@@ -54,6 +53,8 @@ impl Array {
                 Err(error) => return Err(error),
             };
         }
+        Err(Der::TX_BUSY
+            .err(format!("array {} was truncated during {RESTARTS_MAX} reads in a row; try again", self.object.oid())))
     }
 
     async fn read_once(
@@ -112,7 +113,8 @@ impl Array {
                 if self.object.container.is_framed && may_have_changed && has_gap(stat.size) {
                     stat.size = Box::pin(self.size_at_its_epoch(context, stat)).await?;
                 }
-                if is_newest && seen > Some(stat.size) {
+                // A file with hidden writes has data behind its end for good.
+                if may_have_changed && seen > Some(stat.size) {
                     return Ok(Attempt::Shrunk(stat.max_epoch));
                 }
                 if may_have_changed && has_gap(stat.size) {
