@@ -29,6 +29,13 @@ def etag(data):
     return f'"{hashlib.md5(data).hexdigest()}"'
 
 
+def test_upload_after_an_empty_one(s3, bucket):
+    """Aim: an empty upload, which gets no `100 Continue`, doesn't stall the client's next one."""
+    for data in [b"a", b"", b"b", b"", b"", b"c"]:
+        answer = s3.put_object(Bucket=bucket, Key="key", Body=data)
+        assert (answer["ETag"], answer["ResponseMetadata"]["RetryAttempts"]) == (etag(data), 0)
+
+
 def test_sizes_and_ranges(s3, bucket):
     """Aim: sizes around the pieces of a transfer come back whole and in any range, with S3's ETag."""
     dice = random.Random(1)

@@ -89,6 +89,8 @@ impl Connection {
         let metrics = &self.gateway.metrics;
         let (_busy, _active, begun) = (self.entry.call(), metrics.begin(), Instant::now());
         let outcome = Arc::new(Outcome { has_ended: request.body().is_end_stream().into(), ..Outcome::default() });
+        // hyper sends no `100 Continue` for an empty body. botocore would take this answer for that of its next upload on the connection.
+        let misses_continue = request.body().is_end_stream() && request.headers().contains_key(header::EXPECT);
         // The query isn't logged: that of a presigned URL is a credential.
         let (method, path) = (request.method().clone(), request.uri().path().to_owned());
         let (call, response) = match self.admit(request, &outcome) {
@@ -103,7 +105,7 @@ impl Connection {
         if method == Method::HEAD && response.headers().contains_key(header::CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
-        if !outcome.has_ended.load(Ordering::Relaxed) {
+        if misses_continue || !outcome.has_ended.load(Ordering::Relaxed) {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         let (operation, status) = (call.as_ref().and_then(|call| call.operation.get()), response.status().as_u16());
