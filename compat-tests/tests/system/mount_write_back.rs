@@ -316,6 +316,28 @@ fn a_close_does_not_hide_an_error() {
     assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EDQUOT)));
 }
 
+/// Aim: fsync tells of lost data even if a write has failed for it. The program may have seen only a short count.
+#[test]
+fn a_failed_write_does_not_hide_an_error() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1", "--size", "64M"]);
+    ask(&system, "daos", &["container", "set-prop", "dev", "dev", "quota_bytes:4MiB"]);
+    let mount = Mount::new(&system, "mount", WRITE_BACK);
+    let mut file = File::create_new(mount.path("file")).expect("a file");
+    let mut accepted = 0;
+    // Each stat sends the write before it, so nothing else is left to fail at the fsync.
+    while let Ok(bytes) = file.write(&[7; 64 << 10]) {
+        accepted += bytes;
+        file.metadata().expect("a stat");
+    }
+    let synced = file.sync_all().map_err(|error| error.raw_os_error());
+    let stored = fs::read(Mount::new(&system, "other", &[]).path("file")).expect("a read").len();
+    assert_eq!(synced, if stored == accepted { Ok(()) } else { Err(Some(libc::EDQUOT)) });
+    close(file).expect("an fsync tells it for good");
+}
+
 /// Aim: a descriptor with `O_PATH` shows the last size of a removed file, with and without write-back.
 #[test]
 fn a_removed_file_keeps_its_size() {

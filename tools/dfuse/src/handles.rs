@@ -33,7 +33,9 @@ pub struct Handle {
     pub is_writable: bool,
     /// It was opened after the lease of a lock on the file had run out.
     pub is_reopened: bool,
-    /// Failures of gathered writes that it has heard of, or that were before it.
+    /// Failures of gathered writes for which one of its writes has failed, or that were before it.
+    pub failures_at_write: AtomicU64,
+    /// The same for its fsyncs. Only those are certain to have reached the program.
     pub failures_told: AtomicU64,
     /// Locked while a write that may be an append is looked at.
     pub appends: Mutex<Appends>,
@@ -52,7 +54,7 @@ impl Handle {
         let is_writable = flags & libc::O_ACCMODE != libc::O_RDONLY;
         let (listing, snapshots) = Default::default();
         let is_reopened = inode.may_have_lost_locks();
-        let failures_told = inode.pending.failures().into();
+        let failures = inode.pending.failures();
         Handle {
             hold,
             _claim: inode.claim(),
@@ -61,7 +63,8 @@ impl Handle {
             inode,
             is_writable,
             is_reopened,
-            failures_told,
+            failures_at_write: failures.into(),
+            failures_told: failures.into(),
             appends: Mutex::default(),
             stream: Mutex::default(),
             is_executed: flags & FMODE_EXEC != 0,

@@ -4,8 +4,8 @@
 //! That thread also sends them when their writer pauses, and stores the lock tables that are due. A second thread does the same for
 //! [deferred changes](crate::deferred), so that neither waits for the engines of the other.
 //!
-//! An error is told once through each handle, by its next write or fsync. Until then each close has it, too: that may be the
-//! close of a child process, which ignores it.
+//! An error fails the next write of each handle, and stays until its next fsync: the kernel turns the failure of a call's later piece into a
+//! short count. Until that fsync each close has it, too, since the close may be that of a child process, which ignores it.
 
 use crate::convert::TRANSFER_MAX;
 use crate::handles::{Handle, Handles};
@@ -207,7 +207,7 @@ impl WriteBack {
         if position == Position::End {
             inode.pending.in_flight.drain();
         }
-        check(handle)?;
+        check_before_write(handle)?;
         if is_wanted {
             inode.pending.mark_used();
         }
@@ -223,7 +223,7 @@ impl WriteBack {
             return Ok(true);
         }
         self.send(inode, &mut state, Gathered::flush);
-        check(handle).map(|()| false)
+        check_before_write(handle).map(|()| false)
     }
 
     /// Stores all that is held back of a file.
@@ -413,6 +413,17 @@ fn peek(handle: &Handle) -> Result<()> {
     let pending = &handle.inode.pending;
     pending.check_created()?;
     if handle.failures_told.load(Ordering::Acquire) < pending.failures() { Err(pending.last_error()) } else { Ok(()) }
+}
+
+/// As [`peek`], but only one write fails for it.
+fn check_before_write(handle: &Handle) -> Result<()> {
+    let pending = &handle.inode.pending;
+    let failures = pending.failures();
+    if handle.failures_at_write.fetch_max(failures, Ordering::AcqRel) < failures {
+        peek(handle)
+    } else {
+        pending.check_created()
+    }
 }
 
 /// As [`peek`], and it has heard of it then.
