@@ -34,7 +34,7 @@ impl Array {
     /// as it is, and the count tells them apart; in others holes and what is behind the end leave it as it is.
     ///
     /// # Errors
-    /// As [`Array::write`], [`Object::fetch`].
+    /// `TX_BUSY`: it was truncated during every attempt; as [`Array::write`], [`crate::Object::fetch`].
     pub async fn read(
         &self,
         context: &Rc<Context>,
