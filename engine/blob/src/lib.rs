@@ -20,8 +20,8 @@
 //!
 //! # Cost
 //!
-//! A read or write that stays in one run of clusters is one system call to submit; completions are taken in batches
-//! from shared memory. No copies: the caller's buffer is what the device reads and writes.
+//! A read or write that stays in one run of clusters is one system call to submit, which small ones can share
+//! ([`Ring::submit_in_batches`]). Completions are taken in batches from shared memory. No copies: the caller's buffer is what the device reads and writes.
 #![deny(unsafe_code)]
 
 mod blob;

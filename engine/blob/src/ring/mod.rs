@@ -32,6 +32,8 @@ use uring::Uring;
 
 /// The depth of a ring on threads at most.
 const THREADS_MAX: u32 = 32;
+/// A larger transfer is submitted at once, so that the device works while the next one is prepared.
+const BATCHED_MAX_BYTES: u32 = 64 << 10;
 /// Between looks at the requests in flight: for their age, and for devices that other threads took offline.
 const SWEEP: Duration = Duration::from_millis(100);
 /// A request is not retried when its first failure is longer ago.
@@ -78,6 +80,8 @@ struct Inner {
     driver: Cell<Option<Waker>>,
     next_sweep: Cell<Option<Instant>>,
     depth: usize,
+    /// See [`Ring::submit_in_batches`].
+    is_batching: Cell<bool>,
     pool: Rc<Pool>,
     /// The way to disks that SPDK drives.
     #[cfg(feature = "spdk")]
@@ -202,6 +206,7 @@ impl Ring {
             slots: RefCell::default(),
             files: RefCell::default(),
             depth: depth as usize,
+            is_batching: Cell::new(false),
             pool: Rc::default(),
             timer: RefCell::default(),
             driver: Cell::default(),
@@ -231,6 +236,12 @@ impl Ring {
             }
             Poll::Pending
         })
+    }
+
+    /// Leaves small requests to the next [`Ring::poll`], which submits them all with one system call. The owner has to poll before it
+    /// waits for [`Ring::fd`].
+    pub fn submit_in_batches(&self) {
+        self.inner.is_batching.set(true);
     }
 
     /// Takes completions without blocking; how many.
@@ -282,11 +293,16 @@ impl Ring {
         RegisteredFile { registration }
     }
 
-    /// Starts a transfer now; the future says how it went.
+    /// Starts a transfer; the future says how it went.
     pub(crate) fn start(&self, part: Part) -> Request {
         assert!(part.at + part.len as usize <= part.buffer.capacity(), "a transfer stays in its buffer");
+        let is_batched = self.inner.is_batching.get() && part.len <= BATCHED_MAX_BYTES;
         let slot = self.inner.slots.borrow_mut().add(part);
-        self.inner.advance();
+        if is_batched {
+            self.inner.dequeue();
+        } else {
+            self.inner.advance();
+        }
         if self.inner.next_sweep.get().is_none() {
             self.inner.next_sweep.set(self.inner.now().map(|now| now + SWEEP));
             self.inner.wake_driver();
@@ -451,6 +467,14 @@ impl Inner {
 
     /// Gives queued requests to their devices as far as the depth allows.
     fn advance(&self) {
+        self.dequeue();
+        if let Backend::Uring(uring) = &self.backend {
+            uring.submit();
+        }
+    }
+
+    /// As [`Inner::advance`], but io_uring only has them in its submission queue.
+    fn dequeue(&self) {
         while self.slots.borrow().submitted < self.depth {
             let mut slots = self.slots.borrow_mut();
             let Some(index) = slots.queue.pop_front() else { break };
@@ -467,9 +491,6 @@ impl Inner {
                 slots.queue.push_front(index);
                 break;
             }
-        }
-        if let Backend::Uring(uring) = &self.backend {
-            uring.submit();
         }
     }
 

@@ -116,6 +116,8 @@ impl Timer for RingTimer {
 fn open_ring(tier: &Tiers, runtime: &Runtime) -> Result<Ring> {
     let ring = if tier.is_emulated() { Ring::on_threads(RING_DEPTH)? } else { Ring::new(RING_DEPTH)? };
     if !tier.is_emulated() {
+        // The runtime sleeps only after a turn in which it has polled, and no task has run.
+        ring.submit_in_batches();
         runtime.add_poller(Rc::new(RingPoller { ring: ring.clone(), is_silent: tier.must_be_polled() }))?;
     }
     runtime.spawn(ring.drive(Rc::new(RingTimer(runtime.clone())))).detach();
