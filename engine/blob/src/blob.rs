@@ -106,6 +106,11 @@ impl Blob {
         medium.file().is_some() && !medium.is_block_device()
     }
 
+    /// Whether a durable write costs a write and then a flush, so that several had better share one [`Blob::flush`].
+    pub fn lacks_fua(&self) -> bool {
+        self.inner.shared.ignores_fua || self.inner.shared.emulates_fua
+    }
+
     /// Makes all writes to its device durable that have completed.
     ///
     /// # Errors

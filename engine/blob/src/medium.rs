@@ -149,6 +149,21 @@ impl Medium {
         ["device/model", "../device/model"].into_iter().any(is_qemus)
     }
 
+    /// Whether the kernel follows each durable write with a flush: the disk has a volatile cache and lacks FUA, or isn't known.
+    pub(crate) fn emulates_fua(&self) -> bool {
+        let Medium::File { node: Node::Block { device } | Node::Regular { device, .. }, .. } = *self else {
+            return false;
+        };
+        let disk = format!("/sys/dev/block/{}:{}", rustix::fs::major(device), rustix::fs::minor(device));
+        // A partition has the queue of its parent.
+        let is_set = |name, value| {
+            ["queue", "../queue"].into_iter().any(|queue| {
+                std::fs::read_to_string(format!("{disk}/{queue}/{name}")).is_ok_and(|text| text.trim() == value)
+            })
+        };
+        !is_set("write_cache", "write through") && !is_set("fua", "1")
+    }
+
     /// Keeps other engines out. SPDK does so by itself.
     ///
     /// # Errors

@@ -31,6 +31,8 @@ pub(crate) struct Shared {
     pub(crate) discards: AtomicBool,
     /// A durable write needs a flush behind it.
     pub(crate) ignores_fua: bool,
+    /// The kernel sends that flush by itself.
+    pub(crate) emulates_fua: bool,
     /// Never held over I/O.
     state: Mutex<State>,
     /// Held while the table is changed or free clusters are discarded; taken before `state`.
@@ -68,6 +70,7 @@ impl Shared {
             flushed: AtomicU64::new(0),
             discards: AtomicBool::new(medium.is_block_device()),
             ignores_fua: medium.ignores_fua(),
+            emulates_fua: medium.emulates_fua(),
             state: Mutex::new(State { table, ..State::default() }),
             changing: Mutex::default(),
             medium,

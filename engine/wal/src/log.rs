@@ -329,7 +329,8 @@ impl Log {
         }
         let data = devices.data.as_ref().ok_or_else(|| Der::IO.err("data was written, but there is no data tier"))?;
         let data = &data.for_accepted_writes();
-        // Without FUA each durable write is a flush. So one flush serves all, where that is needed anyway.
+        // One flush serves all, where it is needed anyway or where each durable write would be followed by its own.
+        let needs_flush = needs_flush || (data.lacks_fua() && (log.is_beside(data) || deferred.len() > 1));
         let of_data = if needs_flush { Durable::AtFlush } else { Durable::AtCompletion };
         // To the end, also after an error: nobody may get the space while the device writes to it.
         let put_deferred = async {

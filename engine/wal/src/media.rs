@@ -69,6 +69,11 @@ pub trait Media: Clone + 'static {
     /// Whether a flush of this range covers the other too.
     fn is_beside(&self, other: &Self) -> bool;
 
+    /// As [`Blob::lacks_fua`].
+    fn lacks_fua(&self) -> bool {
+        false
+    }
+
     /// Whether the first write to a block costs more than later ones, as in a file, whose file system has to record it.
     fn is_file(&self) -> bool {
         false
@@ -134,6 +139,10 @@ impl Media for Blob {
 
     fn is_beside(&self, other: &Blob) -> bool {
         Blob::is_beside(self, other)
+    }
+
+    fn lacks_fua(&self) -> bool {
+        Blob::lacks_fua(self)
     }
 
     fn is_file(&self) -> bool {

@@ -30,6 +30,7 @@ struct Life {
 impl Life {
     fn begin(mut rng: StdRng, path: &Path, shared: bool, disks: Option<Vec<Vec<u8>>>) -> Life {
         let machine = Machine::new(disks.clone().unwrap_or_else(|| blank_disks(shared)));
+        machine.set_lacks_fua(rng.random_bool(0.5));
         let ranges = ranges(&machine, shared);
         let devices = ranges.devices();
         let keeper = Rc::new(match disks {

@@ -69,6 +69,9 @@ struct Inner {
     /// Fails every write from this one on.
     broken_from: Option<u64>,
     operations: u64,
+    /// Flushes and durable writes among them.
+    flushes: u64,
+    lacks_fua: bool,
 }
 
 /// The machine.
@@ -87,6 +90,16 @@ impl Machine {
     /// Whether operations complete at once, or when [`Machine::complete`] says so.
     pub(super) fn set_instant(&self, instant: bool) {
         self.inner.borrow_mut().instant = instant;
+    }
+
+    /// Has the disks say that a durable write costs a flush.
+    pub(super) fn set_lacks_fua(&self, lacks_fua: bool) {
+        self.inner.borrow_mut().lacks_fua = lacks_fua;
+    }
+
+    /// Flushes and durable writes that reached the disks.
+    pub(super) fn flushes(&self) -> u64 {
+        self.inner.borrow().flushes
     }
 
     /// Breaks all disks: no further write succeeds.
@@ -171,6 +184,7 @@ impl Machine {
         let number = inner.next;
         inner.next += 1;
         inner.operations += u64::from(kind != Kind::Timer);
+        inner.flushes += u64::from(matches!(kind, Kind::Write | Kind::Flush));
         let failed = kind != Kind::Timer && inner.broken_from.is_some_and(|from| number >= from);
         let instant = kind != Kind::Timer && (inner.instant || failed);
         if !failed {
@@ -265,6 +279,10 @@ impl Media for Range {
 
     fn is_beside(&self, other: &Range) -> bool {
         self.disk == other.disk
+    }
+
+    fn lacks_fua(&self) -> bool {
+        self.machine.inner.borrow().lacks_fua
     }
 
     /// A disk that all roles share stands for a file.
