@@ -6,6 +6,7 @@ use crate::tools::ask;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::fs::{self, File};
+use std::io::Write;
 use std::os::unix::fs::FileExt;
 
 const BLOCK: usize = 4096;
@@ -77,6 +78,38 @@ fn blocks_cost_blocks() {
     println!("{blocks} blocks for {overwrites} overwrites");
     assert!((4 * overwrites..=12 * overwrites).contains(&blocks));
     assert!(fs::read(mount.path("file")).expect("a read") == expected);
+}
+
+/// Aim: zeros are written ahead of small writes to a data tier in a file, once, and never over the data of writers beside them.
+#[test]
+fn prefill_spares_data() {
+    const WRITES: usize = 1024;
+    if !there_is_fuse() {
+        return;
+    }
+    // Without a WAL, only data goes to the device.
+    let system = System::start(&["--targets", "1", "--size", "128M", "--data-size", "1500M"]);
+    let mount = Mount::new(&system, "mount", &["--disable-caching"]);
+    let write = |writer: usize, size_of: fn(usize) -> usize| {
+        let path = mount.path(&writer.to_string());
+        let mut file = File::create_new(&path).expect("a file");
+        let mut expected = Vec::new();
+        for number in 0..WRITES {
+            let piece = vec![1 + ((writer + number) % 255) as u8; size_of(number)];
+            file.write_all(&piece).expect("a write");
+            expected.extend(piece);
+        }
+        assert!(fs::read(path).expect("a read") == expected, "writer {writer}");
+    };
+    let blocks = device_blocks(&system, "write_bytes:", || write(0, |_| BLOCK));
+    println!("{blocks} blocks for {WRITES} writes");
+    // Aggregation may have joined them meanwhile.
+    assert!((WRITES * 3 / 2..WRITES * 7 / 2).contains(&blocks));
+    std::thread::scope(|scope| {
+        for writer in 1..5 {
+            scope.spawn(move || write(writer, |number| if number % 100 == 0 { 50 * BLOCK } else { BLOCK }));
+        }
+    });
 }
 
 /// Aim: a container's default chunk holds whole stripes, and one that is asked for stays.

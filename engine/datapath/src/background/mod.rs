@@ -1,4 +1,4 @@
-//! Background work on a target's thread: aggregation, garbage collection, quotas, scrubbing and TRIM.
+//! Background work on a target's thread: aggregation, garbage collection, quotas, scrubbing, TRIM and prefill.
 
 pub mod aggregation;
 pub(crate) mod claims;
@@ -6,6 +6,7 @@ pub(crate) mod during_rebuild;
 pub mod gc;
 pub mod history;
 pub mod ownership;
+pub(crate) mod prefill;
 pub mod quota;
 pub(crate) mod relief;
 mod rewrite;

@@ -1,7 +1,7 @@
 //! Opening a pool shard, starting it with DTX recovery and its background tasks, and closing it.
 
 use crate::background::upgrade;
-use crate::background::{gc, scrub, trim};
+use crate::background::{gc, prefill, scrub, trim};
 use crate::dtx::recovery;
 use crate::runtime::blocking::offload;
 use crate::runtime::log_scope::LogScope;
@@ -213,6 +213,7 @@ pub(super) fn start(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Result<()> {
     crate::repair::worker::run_in_background(target, shard);
     upgrade::resume(target, shard);
     trim::run_in_background(target, shard);
+    prefill::run_in_background(target, shard);
     if shard.map.get().is_some() {
         (target.on_new_map)(target, shard);
     }

@@ -1,7 +1,7 @@
 //! I/O on a store's data tier. Offsets are those that VOS names; scattered space takes a request for each fragment.
 
 use super::store::Store;
-use daos_blob::{Blob, Buffer};
+use daos_blob::{BLOCK, Blob, Buffer};
 use daos_common::{Der, Result};
 use daos_vos::BlobFragment;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -71,7 +71,12 @@ impl Store {
             None => self.data_tier()?.write(offset, data).await,
         };
         match self.vos.fragments(offset..offset + data.len() as u64)? {
-            None => write(offset, data).await,
+            None => {
+                if let Some(prefill) = &self.prefill {
+                    prefill.note_write(offset..offset + (data.len() as u64).next_multiple_of(BLOCK));
+                }
+                write(offset, data).await
+            }
             Some(fragments) => Box::pin(self.scatter(fragments, &data, write)).await,
         }
     }

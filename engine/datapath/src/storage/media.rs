@@ -2,6 +2,7 @@
 //!
 //! Allocating, mapping and unmapping an arena take time that grows with it, and are offloaded.
 
+use super::prefill::Prefill;
 use super::store::{Kept, Store};
 use super::tier::Tiers;
 use crate::runtime::blocking::offload;
@@ -213,7 +214,8 @@ impl Media {
         if blob.is_none() && vos.space().blob_total > 0 {
             return Err(Der::NONEXIST.err("the store has a data tier, but no blob of it was found"));
         }
-        Ok(Store { vos, blob, kept, blobs })
+        let prefill = blob.as_ref().is_some_and(Blob::is_file).then(|| Prefill::new(vos.blob_used_until()));
+        Ok(Store { vos, blob, kept, blobs, prefill })
     }
 
     /// The WAL and the checkpoint of a pool shard; `None`: its metadata is in the memory tier.

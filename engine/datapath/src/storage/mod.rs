@@ -3,5 +3,6 @@
 mod data;
 pub mod directory;
 pub mod media;
+pub(crate) mod prefill;
 pub mod store;
 pub mod tier;

@@ -4,6 +4,7 @@
 //! durable, so every answer waits for all earlier commits ([`Store::settled`]): even "no such key" may stem from a commit that a crash
 //! would undo. Only a fetch that found its dkey waits for less, the last change of that dkey ([`Store::wait`]).
 
+use super::prefill::Prefill;
 use daos_blob::Blob;
 use daos_common::Error;
 use daos_common::hlc::UNITS_PER_NS;
@@ -97,6 +98,8 @@ pub struct Store {
     pub kept: Option<Kept>,
     /// All of its blobs: data, WAL and checkpoint.
     pub(crate) blobs: Vec<Blob>,
+    /// If the data tier is in a file.
+    pub(crate) prefill: Option<Prefill>,
 }
 
 impl Store {

@@ -108,6 +108,16 @@ impl VosPool {
         trim::trim(&self.inner)
     }
 
+    /// Keeps whole blocks of the data tier from being allocated; `None` if they aren't all free, or if space is short.
+    pub fn withhold(&self, range: std::ops::Range<u64>) -> Option<Trim> {
+        trim::withhold(&self.inner, range)
+    }
+
+    /// The offset from which the data tier is free to its end.
+    pub fn blob_used_until(&self) -> u64 {
+        self.inner.state.borrow().space.blob.used_until() * Tier::Blob.unit()
+    }
+
     /// Shows every stored version, hidden ones too.
     pub fn inspect(&self) -> Inspector<'_> {
         Inspector { inner: &self.inner }

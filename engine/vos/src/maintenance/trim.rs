@@ -4,7 +4,7 @@
 //! the device discards it. Space reaches the allocator only when its release is durable and no fetch reads it, so nothing else is needed.
 
 use crate::media::allocator::CHUNK_BYTES;
-use crate::media::run::Tier;
+use crate::media::run::{Room, Tier};
 use crate::store::Store;
 use std::ops::Range;
 use std::rc::Rc;
@@ -13,6 +13,8 @@ use std::rc::Rc;
 const CHUNKS_MAX: usize = 4096;
 /// A batch takes at most this part of the free space, so that it is no cause of NOSPACE.
 const FREE_PARTS: u64 = 4;
+/// A single range is withheld only if clients can take so many times as much.
+const WITHHELD_PARTS: u64 = 64;
 
 /// Free space of the data tier that isn't allocated until this is dropped.
 pub struct Trim {
@@ -61,4 +63,19 @@ pub(crate) fn trim(inner: &Rc<Store>) -> Option<Trim> {
     }
     drop(state);
     (!ranges.is_empty()).then(|| Trim { inner: inner.clone(), ranges })
+}
+
+/// See [`crate::VosPool::withhold`].
+pub(crate) fn withhold(inner: &Rc<Store>, range: Range<u64>) -> Option<Trim> {
+    let unit = Tier::Blob.unit();
+    assert!(range.start.is_multiple_of(unit) && range.end.is_multiple_of(unit), "whole blocks are withheld");
+    let bytes = range.end - range.start;
+    let space = &mut inner.state.borrow_mut().space;
+    if space.available_bytes(Tier::Blob, Room::Ordinary) / WITHHELD_PARTS < bytes
+        || !space.blob.claim(range.start / unit, bytes / unit)
+    {
+        return None;
+    }
+    space.trimming_bytes += bytes;
+    Some(Trim { inner: inner.clone(), ranges: vec![range] })
 }

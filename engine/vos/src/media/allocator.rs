@@ -47,7 +47,7 @@ pub(crate) struct Allocator {
     pub(crate) blob: Space,
     pub(crate) scatter: ScatterMap,
     wal: Option<Rc<dyn Wal>>,
-    /// Chunks of the data tier in which space was freed, if that is tracked; free bytes that are being discarded.
+    /// Chunks of the data tier in which space was freed, if that is tracked; free bytes that are being discarded or prefilled.
     pub(crate) freed_chunks: Option<std::collections::BTreeSet<u64>>,
     pub(crate) trimming_bytes: u64,
     /// Units of the arena that only punches and what frees space may use; they don't count as free in reports.

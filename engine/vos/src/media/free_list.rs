@@ -164,6 +164,12 @@ impl Space {
         self.spans.iter().map(|(start, units)| (*start, *units))
     }
 
+    /// The unit from which all are free and joined.
+    pub(crate) fn used_until(&self) -> u64 {
+        let last = self.spans.last_key_value().filter(|(start, units)| **start + **units == self.units);
+        last.map_or(self.units, |(start, _)| *start)
+    }
+
     /// Takes just these units, which must be joined; `false` if they are not all free.
     pub(crate) fn claim(&mut self, start: u64, units: u64) -> bool {
         let Some((&before, &len)) = self.spans.range(..=start).next_back() else { return false };

@@ -57,3 +57,33 @@ fn only_free_space_is_discarded() {
     }
     assert_eq!((is_written, pool.space().blob_free), ([false; 256], pool.space().blob_total));
 }
+
+/// Aim: only free blocks can be withheld, and only where space is ample; they count as free, and are used next once they are back.
+#[test]
+fn withheld_space_is_free_and_comes_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let tiers =
+        PoolConfig { blob_bytes: 64 << 20, blob_threshold_bytes: 4096, ..config(&dir.path().join("vos-0"), 16 << 20) };
+    let pool = VosPool::create(&tiers).unwrap();
+    let cont = pool.container(Uuid::from_u128(1), true).unwrap();
+    let iods = [single(b"a", 8192)];
+    let store = |number| {
+        let update = cont.reserve_update(object(number), 5, b"d", 0, &iods).unwrap();
+        let [Place::Blob { offset, .. }] = *update.places() else { panic!("one place on the data tier") };
+        update.commit().unwrap();
+        offset
+    };
+    let first = store(1);
+    let next = pool.blob_used_until();
+    assert_eq!(next, first + 8192);
+    assert!(pool.withhold(next - 4096..next + 4096).is_none(), "a block is used");
+    assert!(pool.withhold(next..next + (2 << 20)).is_none(), "too much of the free space");
+    assert!(pool.withhold(64 << 20..(64 << 20) + 4096).is_none(), "behind the end");
+
+    let free = pool.space().blob_free;
+    let withheld = pool.withhold(next..next + 65536).unwrap();
+    assert_eq!(pool.space().blob_free, free);
+    assert_eq!(store(2), next + 65536);
+    drop(withheld);
+    assert_eq!(store(3), next);
+}
