@@ -51,8 +51,9 @@ impl Suspension {
     /// Finding out whether the host is still busy costs a few time slices after each.
     const LONGEST: Duration = Duration::from_secs(1);
     const GROWTH: u32 = 4;
-    /// So many quick offers in a row show that no process is computing on this core.
-    const QUICK_OFFERS: u32 = 32;
+    /// So many quick offers in a row show that no process is computing on this core. They take longer than a time slice, because a
+    /// process in another cgroup or session takes an offer only when ours has ended.
+    const QUICK_OFFERS: u32 = 256;
 
     fn note_offer(&mut self, began: Instant, took: Duration) {
         if took < Suspension::TIME_SLICE {
@@ -198,6 +199,7 @@ mod tests {
         let slice_every = |period: u32| move |offer: u32| if offer.is_multiple_of(period) { 3000 * US } else { US };
         assert_eq!(spins(&mut spin, &mut now, 100_000, slice_every(500)), 100_000);
         assert!(spins(&mut spin, &mut now, 100_000, slice_every(3)) < 50);
+        assert!(spins(&mut SpinWindow::new(), &mut now, 100_000, slice_every(60)) < 1500, "they are in another cgroup");
         assert!(spins(&mut spin, &mut now, 100_000, |_| US) >= 90_000);
     }
 }
