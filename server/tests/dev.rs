@@ -63,6 +63,22 @@ fn command_and_exit_code() {
     assert!(processes_with("sleep 987").is_empty());
 }
 
+/// Aim: an engine leads a session, so that it has its own share of the processor, unless it was started with a nice value.
+#[test]
+fn engines_have_sessions_of_their_own() {
+    let temp = tempfile::tempdir().unwrap();
+    let script =
+        "set -- $(cat /proc/$(pgrep -x -P $PPID daos_engine)/stat); echo $(($1 == $5)) $(($1 == $6)) $((${19} > 0))";
+    for nice in ["0", "5"] {
+        let server = dev(temp.path(), &["--", "sh", "-c", script]);
+        let mut command = Command::new("nice");
+        command.args(["-n", nice, SERVER]).args(server.get_args()).env("TMPDIR", temp.path());
+        let output = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        // Whether it leads a process group, leads a session, and is niced. The tests may be niced themselves.
+        assert!(output.ends_with("1 0 1\n") || nice == "0" && output.ends_with("1 1 0\n"), "nice {nice}: {output}");
+    }
+}
+
 /// Aim: a command that a signal ends gives 128 and its number; a program that isn't there is named.
 #[test]
 fn signals_and_missing_programs() {

@@ -56,6 +56,20 @@ pub fn die_with_parent(command: &mut std::process::Command) {
     }
 }
 
+/// Gives the child a session of its own, so that a terminal's signals don't reach it. Where Linux schedules by sessions (autogroups), the
+/// programs that are started beside this one then can't take its share of the processor. If this process has a positive nice value, which
+/// counts only within a session there, the child just gets a process group.
+pub fn in_own_session(command: &mut std::process::Command) {
+    // SAFETY: the closure runs between fork and exec, and only makes system calls without pointers.
+    unsafe {
+        command.pre_exec(|| {
+            let is_niced = libc::getpriority(libc::PRIO_PROCESS, 0) > 0;
+            let result = if is_niced { libc::setpgid(0, 0) } else { libc::setsid() };
+            if result < 0 { Err(std::io::Error::last_os_error()) } else { Ok(()) }
+        });
+    }
+}
+
 /// Makes this process the parent of orphaned descendants, so that none of them gets out of sight.
 pub fn adopt_orphans() {
     // SAFETY: PR_SET_CHILD_SUBREAPER takes one integer and touches no memory of ours.

@@ -157,7 +157,7 @@ pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    std::os::unix::process::CommandExt::process_group(&mut command, 0);
+    sys::in_own_session(&mut command);
     sys::die_with_parent(&mut command);
     let mut command = Command::from(command);
     command.kill_on_drop(true);
