@@ -338,6 +338,29 @@ fn a_failed_write_does_not_hide_an_error() {
     close(file).expect("an fsync tells it for good");
 }
 
+/// Aim: a log that has lost writes can be rotated at the second attempt while its writer keeps it open, and the close still tells.
+#[test]
+fn a_file_with_lost_writes_can_be_rotated() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1", "--size", "64M"]);
+    ask(&system, "daos", &["container", "set-prop", "dev", "dev", "quota_bytes:4MiB"]);
+    let mount = Mount::new(&system, "mount", WRITE_BACK);
+    let mut file = File::create_new(mount.path("log")).expect("a file");
+    while file.write(&[7; 64 << 10]).is_ok() {
+        file.metadata().expect("a stat");
+    }
+    ask(&system, "daos", &["container", "set-prop", "dev", "dev", "quota_bytes:32MiB"]);
+    let rotate = || fs::rename(mount.path("log"), mount.path("log.1")).map_err(|error| error.raw_os_error());
+    // A write that wasn't gathered has lost nothing.
+    let first = rotate();
+    if first.is_err() {
+        assert_eq!((first, rotate()), (Err(Some(libc::EDQUOT)), Ok(())));
+    }
+    assert_eq!(close(file).map_err(|error| error.raw_os_error()), first);
+}
+
 /// Aim: a descriptor with `O_PATH` shows the last size of a removed file, with and without write-back.
 #[test]
 fn a_removed_file_keeps_its_size() {

@@ -35,6 +35,8 @@ pub struct Handle {
     pub is_reopened: bool,
     /// Failures of gathered writes for which one of its writes has failed, or that were before it.
     pub failures_at_write: AtomicU64,
+    /// The same for a rename or link of its file.
+    pub failures_at_rename: AtomicU64,
     /// The same for its fsyncs. Only those are certain to have reached the program.
     pub failures_told: AtomicU64,
     /// Locked while a write that may be an append is looked at.
@@ -64,6 +66,7 @@ impl Handle {
             is_writable,
             is_reopened,
             failures_at_write: failures.into(),
+            failures_at_rename: failures.into(),
             failures_told: failures.into(),
             appends: Mutex::default(),
             stream: Mutex::default(),

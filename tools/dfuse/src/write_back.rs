@@ -273,14 +273,14 @@ impl WriteBack {
     /// Stores the contents of an open file that is about to get another name, where a part of it must not appear.
     ///
     /// # Errors
-    /// That of a write whose program hasn't heard of it yet.
+    /// That of a lost write, until a write and a rename or link have both failed for it, or an fsync.
     pub fn complete(&self, handles: &Handles, is_it: impl Fn(&Inode) -> bool) -> Result<()> {
         if !self.is_enabled {
             return Ok(());
         }
         for handle in handles.writable().iter().filter(|handle| is_it(&handle.inode)) {
             self.flush_contents(&handle.inode);
-            peek(handle)?;
+            check_before_rename(handle)?;
         }
         Ok(())
     }
@@ -420,6 +420,18 @@ fn check_before_write(handle: &Handle) -> Result<()> {
     let pending = &handle.inode.pending;
     let failures = pending.failures();
     if handle.failures_at_write.fetch_max(failures, Ordering::AcqRel) < failures {
+        peek(handle)
+    } else {
+        pending.check_created()
+    }
+}
+
+/// As [`peek`], but only once if the writer has had the error too. A log whose writer never syncs can so be rotated.
+fn check_before_rename(handle: &Handle) -> Result<()> {
+    let pending = &handle.inode.pending;
+    let failures = pending.failures();
+    let at_rename = handle.failures_at_rename.fetch_max(failures, Ordering::AcqRel);
+    if at_rename.min(handle.failures_at_write.load(Ordering::Acquire)) < failures {
         peek(handle)
     } else {
         pending.check_created()
