@@ -38,6 +38,7 @@ pub const ADDING: &[Call] = &[
     ("link a tagged file", |it| names::link(it.dfs, &it.tagged, &it.sub, b"new")),
     ("link an unnamed file", |it| {
         names::link_unnamed(it.dfs, &open::make_unnamed(it.dfs, &it.top, 0o600, Ids::of_process())?.0, &it.top, b"new")
+            .map(drop)
     }),
     ("write a little", |it| io::write_at(it.dfs, &it.file, 100, &noise(100))),
     ("write most of a chunk", |it| io::write_at(it.dfs, &it.file, 100, &noise(CHUNK - 200))),

@@ -19,6 +19,7 @@ pub fn run() {
         let place = Place::new(balanced);
         let (dfs, other) = (place.mount(balanced), place.mount(balanced));
         one_file_many_names(&dfs, &other);
+        counts_changed_by_others(&dfs, &other);
         replaced_and_moved(&dfs);
         whole_trees(&dfs);
         concurrent_names(&place, balanced);
@@ -70,6 +71,23 @@ fn alive(dfs: &Dfs, file: &Node) -> bool {
 
 fn fill(dfs: &Dfs, file: &Node) {
     file.file().expect("a file").set_size(dfs.tx, 10).expect("a size set");
+}
+
+/// A removal goes by the number of names that is stored, not by the one that its mount has seen last.
+fn counts_changed_by_others(dfs: &Dfs, other: &Dfs) {
+    let file = create(dfs, &dfs.root, "first");
+    fill(dfs, &file);
+    links::link(dfs, &file, &dfs.root, b"second").expect("a name");
+    names::remove(dfs, &dfs.root, b"first", false).expect("a name less");
+    let theirs = open(other, &other.root, "second", libc::O_RDWR).expect("the file");
+    links::link(other, &theirs, &other.root, b"third").expect("a name");
+    names::remove(dfs, &dfs.root, b"second", false).expect("what seems to be the last name");
+    assert!(alive(dfs, &file) && links_of(dfs, "third") == 1);
+
+    links::link(dfs, &file, &dfs.root, b"fourth").expect("a name");
+    names::remove(other, &other.root, b"third", false).expect("a name less");
+    names::remove(dfs, &dfs.root, b"fourth", false).expect("what seems to be one of two names");
+    assert!(!alive(dfs, &file));
 }
 
 fn one_file_many_names(dfs: &Dfs, other: &Dfs) {

@@ -142,3 +142,31 @@ fn write_back_batches_commits() {
     assert!(per_file <= 1.7 && per_entry <= 0.3);
     assert!(!mount.path("tree").exists());
 }
+
+/// Aim: to publish a file by `link` and `unlink`, as git does, takes their two commits and reads nothing back.
+#[test]
+fn link_and_unlink_read_nothing_back() {
+    const FILES: u64 = 100;
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let mount = Mount::new(&system, "mount", &[]);
+    let engines = Engines { numbers: &metrics_numbers(&system), daos_metrics: &|| system.command("daos_metrics") };
+    let requests = |directory: &str, publish: fn(&Path, &Path)| {
+        fs::create_dir(mount.path(directory)).expect("a directory");
+        let store = |number| {
+            let [draft, name] = ["draft", "file"].map(|name| mount.path(&format!("{directory}/{name}{number}")));
+            fs::write(&draft, "contents").expect("a file");
+            publish(&draft, &name);
+        };
+        engines.during(|| (0..FILES).for_each(store)).iter().sum::<u64>()
+    };
+    let renamed = requests("renamed", |draft, name| fs::rename(draft, name).expect("a rename"));
+    let linked = requests("linked", |draft, name| {
+        fs::hard_link(draft, name).and_then(|()| fs::remove_file(draft)).expect("a link and an unlink")
+    });
+    println!("{linked} RPCs with links, and {renamed} with renames");
+    assert!(linked <= renamed + 3 * FILES / 2);
+    assert_eq!(fs::read_to_string(mount.path("linked/file0")).expect("a read"), "contents");
+}

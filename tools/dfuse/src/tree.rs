@@ -463,9 +463,13 @@ impl Tree {
         check_length(name)?;
         let (volume, node) = (same_volume(inode, parent)?, &inode.node);
         volume.commit_deferred();
-        daos_dfs::inode::links::link_unnamed(&volume.dfs, node, &parent.node, name)?;
-        let (stat, linked) =
-            (attr::stat_node(&volume.dfs, node).map_err(stale)?, node.duplicate(&volume.dfs, node.flags)?);
+        let shared = daos_dfs::inode::links::link_unnamed(&volume.dfs, node, &parent.node, name)?;
+        // To read the inode back would wait for another flush.
+        let stat = match attr::of_inode(&volume.dfs, &shared, Some(node)) {
+            Ok(stat) if !stat.may_be_of_removed_file() => stat,
+            _ => attr::stat_node(&volume.dfs, node).map_err(stale)?,
+        };
+        let linked = node.duplicate(&volume.dfs, node.flags)?;
         linked.set_location(Location::new(parent.node.oid, name));
         Ok(self.inodes.remember(volume, parent.route(), linked, stat))
     }

@@ -22,6 +22,8 @@ pub struct Known {
     pub inode: Inode,
     /// As far as this mount knows, the entry holds just these bytes; else it only names the same object.
     pub is_exact: bool,
+    /// The same, but also of a file with several names, whose attributes aren't in its entries.
+    pub is_verbatim: bool,
 }
 
 /// Entries by their hashes: the newer ones, and those that go when these are [`ENTRIES`]. None is in both.
@@ -31,13 +33,25 @@ pub struct DentryCache(Mutex<[FxHashMap<u64, Known>; 2]>);
 impl DentryCache {
     /// Remembers what an entry names, if that is a file or a directory.
     pub fn note(&self, parent: ObjectId, name: &[u8], inode: &Inode) {
+        // Of a file with several names it may be the inode that they share.
+        self.insert(parent, name, inode, inode.shared().is_none());
+    }
+
+    /// As [`DentryCache::note`], of the very bytes that an entry or a shared inode holds.
+    pub fn note_verbatim(&self, parent: ObjectId, name: &[u8], inode: &Inode) {
+        self.insert(parent, name, inode, true);
+    }
+
+    fn insert(&self, parent: ObjectId, name: &[u8], inode: &Inode, is_verbatim: bool) {
         if !matches!(inode.kind(), libc::S_IFREG | libc::S_IFDIR) {
             return self.forget(parent, name);
         }
         let (hash, [newer, older]) = (hash(parent, name), &mut *self.tables());
         older.remove(&hash);
-        // Of a file with several names it may be the inode that they share.
-        newer.insert(hash, Known { inode: inode.clone(), is_exact: inode.shared().is_none() });
+        newer.insert(
+            hash,
+            Known { inode: inode.clone(), is_exact: is_verbatim && inode.shared().is_none(), is_verbatim },
+        );
         if newer.len() >= ENTRIES {
             std::mem::swap(newer, older);
             newer.clear();
@@ -47,7 +61,7 @@ impl DentryCache {
     /// Takes note of what reading an entry has found, or that there is none.
     pub fn learn(&self, parent: ObjectId, name: &[u8], found: Option<&Inode>) {
         match found {
-            Some(inode) => self.note(parent, name, inode),
+            Some(inode) => self.note_verbatim(parent, name, inode),
             None => self.forget(parent, name),
         }
     }
@@ -55,7 +69,10 @@ impl DentryCache {
     /// Takes note that this mount changes an entry's attributes.
     pub fn doubt(&self, parent: ObjectId, name: &[u8]) {
         let hash = hash(parent, name);
-        self.tables().iter_mut().filter_map(|table| table.get_mut(&hash)).for_each(|known| known.is_exact = false);
+        for known in self.tables().iter_mut().filter_map(|table| table.get_mut(&hash)) {
+            known.is_exact = false;
+            known.is_verbatim = false;
+        }
     }
 
     /// What an entry named when it was last seen.
@@ -68,6 +85,11 @@ impl DentryCache {
     pub fn take(&self, parent: ObjectId, name: &[u8]) -> Option<Known> {
         let hash = hash(parent, name);
         self.tables().iter_mut().find_map(|table| table.remove(&hash))
+    }
+
+    /// As [`DentryCache::take`], if the very bytes are known.
+    pub fn take_verbatim(&self, parent: ObjectId, name: &[u8]) -> Option<Inode> {
+        self.take(parent, name).filter(|known| known.is_verbatim).map(|known| known.inode)
     }
 
     /// Forgets what an entry named.
@@ -102,10 +124,16 @@ mod tests {
         let expected = DentryCache::default();
         expected.note(PARENT, b"a", &inode(libc::S_IFREG, 7));
         expected.note(PARENT, b"a", &inode(libc::S_IFREG, 8));
-        assert_eq!(expected.get(PARENT, b"a"), Some(Known { inode: inode(libc::S_IFREG, 8), is_exact: true }));
+        assert_eq!(
+            expected.get(PARENT, b"a"),
+            Some(Known { inode: inode(libc::S_IFREG, 8), is_exact: true, is_verbatim: true })
+        );
         assert_eq!((expected.get(PARENT, b"b"), expected.get(ObjectId { lo: 2, hi: 1 }, b"a")), (None, None));
         expected.doubt(PARENT, b"a");
-        assert_eq!(expected.get(PARENT, b"a"), Some(Known { inode: inode(libc::S_IFREG, 8), is_exact: false }));
+        assert_eq!(
+            expected.get(PARENT, b"a"),
+            Some(Known { inode: inode(libc::S_IFREG, 8), is_exact: false, is_verbatim: false })
+        );
         expected.note(PARENT, b"a", &inode(libc::S_IFLNK, 9));
         assert_eq!(expected.get(PARENT, b"a"), None);
     }

@@ -159,10 +159,10 @@ pub fn fetch(dfs: &Dfs, directory: &Object, tx: TxRef, name: &[u8]) -> Result<Op
 /// # Errors
 /// As [`crate::layout::entry::fetch`].
 pub fn resolve(dfs: &Dfs, tx: TxRef, inode: Inode) -> Result<Option<Inode>> {
-    match inode.shared() {
-        Some(oid) => entry::fetch(&Object::open(dfs.cont, oid, ObjectMode::ReadOnly)?, tx, SHARED_INODE),
-        None => Ok(Some(inode)),
-    }
+    let Some(oid) = inode.shared() else { return Ok(Some(inode)) };
+    let found = entry::fetch(&Object::open(dfs.cont, oid, ObjectMode::ReadOnly)?, tx, SHARED_INODE)?;
+    dfs.dentries.learn(oid, SHARED_INODE, found.as_ref());
+    Ok(found)
 }
 
 /// Gives an open file, symlink or special file one more name.
@@ -171,18 +171,18 @@ pub fn resolve(dfs: &Dfs, tx: TxRef, inode: Inode) -> Result<Option<Inode>> {
 /// EPERM: a directory, or a read-only mount; EEXIST: the name is taken; EMLINK; ENOENT: the file has no name any more; EINVAL,
 /// ENOTDIR.
 pub fn link(dfs: &Dfs, node: &Node, new_parent: &Node, new_name: &[u8]) -> Result<()> {
-    add_name(dfs, node, (new_parent, new_name), 1)
+    add_name(dfs, node, (new_parent, new_name), 1).map(drop)
 }
 
-/// As [`link`], also of a file that has no name ([`crate::ops::open::make_unnamed`]).
+/// As [`link`], also of a file that has no name ([`crate::ops::open::make_unnamed`]); its inode afterwards.
 ///
 /// # Errors
 /// As [`link`].
-pub fn link_unnamed(dfs: &Dfs, node: &Node, new_parent: &Node, new_name: &[u8]) -> Result<()> {
+pub fn link_unnamed(dfs: &Dfs, node: &Node, new_parent: &Node, new_name: &[u8]) -> Result<Inode> {
     add_name(dfs, node, (new_parent, new_name), 0)
 }
 
-fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), links_min: u32) -> Result<()> {
+fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), links_min: u32) -> Result<Inode> {
     dfs.check_writable()?;
     let directory = new_parent.directory()?;
     check_name(new_name)?;
@@ -212,6 +212,8 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
     };
 
     // Most links are the second name of a file without extended attributes. Preconditions then save three round trips.
+    let Location { parent, name } = node.location();
+    dfs.dentries.doubt(parent, &name);
     let mut linked = None;
     if matches!(node.kind, NodeKind::File(_))
         && node.shared().is_none()
@@ -222,13 +224,18 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
             directory.object.presume(tx, new_name, Presumed::Absent)?;
             write(tx, &home, seen.clone(), &[], 0)
         };
+        let mut first_entry = seen.clone();
         linked = presuming(dfs, seen, presume, |_, seen| seen.clone())?;
+        if let Some(shared) = linked.as_ref().and_then(Inode::shared) {
+            first_entry.share(shared);
+            dfs.dentries.note_verbatim(home.location.parent, home.dkey(), &first_entry);
+        }
     }
     let inode = linked.map_or_else(|| in_adding_transaction(dfs, read_and_write), Ok)?;
     node.learn_shared(&inode);
-    let Location { parent, name } = node.location();
-    dfs.dentries.doubt(parent, &name);
-    Ok(())
+    dfs.dentries.note_verbatim(new_parent.oid, new_name, &Inode { class: 0, ..inode.clone() });
+    note_shared(dfs, &inode);
+    Ok(inode)
 }
 
 /// Moves what belongs to the file out of its only entry.
@@ -266,13 +273,20 @@ pub(crate) fn store_shared(
 /// What is left to do when the change that took a name has been committed.
 #[must_use]
 #[derive(Default)]
-pub(crate) struct Released(Option<Removal>);
+pub(crate) struct Released {
+    removal: Option<Removal>,
+    /// The shared inode, if the file keeps it.
+    left: Option<Inode>,
+}
 
 impl Released {
     /// Does it.
     pub fn settle(self, dfs: &Dfs) {
-        if let Some(Removal::Open(hold)) = &self.0 {
+        if let Some(Removal::Open(hold)) = &self.removal {
             hold.mark_orphan(dfs);
+        }
+        if let Some(left) = &self.left {
+            note_shared(dfs, left);
         }
     }
 }
@@ -282,17 +296,45 @@ impl Released {
 ///
 /// # Errors
 /// What the object calls give.
-pub(crate) fn release(dfs: &Dfs, tx: TxRef, (directory, name): (&Object, &[u8]), entry: &Inode) -> Result<Released> {
+pub(crate) fn release(dfs: &Dfs, tx: TxRef, place: (&Object, &[u8]), entry: &Inode) -> Result<Released> {
+    release_by(dfs, tx, place, entry, |home| entry::fetch(&home.object, tx, SHARED_INODE))
+}
+
+/// As [`release`]. A shared inode that this mount has seen is a precondition, and isn't read.
+///
+/// # Errors
+/// As [`release`].
+pub(crate) fn release_presuming(dfs: &Dfs, tx: TxRef, place: (&Object, &[u8]), entry: &Inode) -> Result<Released> {
+    release_by(dfs, tx, place, entry, |home| match dfs.dentries.take_verbatim(home.location.parent, SHARED_INODE) {
+        Some(seen) => {
+            home.object.presume(tx, SHARED_INODE, Presumed::Has(entry::INODE, &seen.pack()))?;
+            Ok(Some(seen))
+        }
+        None => entry::fetch(&home.object, tx, SHARED_INODE),
+    })
+}
+
+/// [`release`] or [`release_presuming`].
+pub(crate) type Release = fn(&Dfs, TxRef, (&Object, &[u8]), &Inode) -> Result<Released>;
+
+fn release_by(
+    dfs: &Dfs,
+    tx: TxRef,
+    (directory, name): (&Object, &[u8]),
+    entry: &Inode,
+    shared_inode: impl FnOnce(&Home) -> Result<Option<Inode>>,
+) -> Result<Released> {
     assert!(daos_api::is_transaction(tx), "a name and its file go in one transaction");
     moves::remove(dfs, tx, entry)?;
     let shared = Home::shared_by(dfs, entry)?;
-    let left = shared.as_ref().map(|home| entry::fetch(&home.object, tx, SHARED_INODE)).transpose()?.flatten();
+    let left = shared.as_ref().map(shared_inode).transpose()?.flatten();
     let left = left.map(|inode| Inode { class: inode.class.saturating_sub(1), ctime: Time::now(), ..inode });
     let is_last = left.as_ref().is_none_or(|left| left.class == 0);
     let removal = (is_last && entry.kind() == libc::S_IFREG).then(|| dfs.held.begin_removal(entry.oid));
     let stays = !is_last || matches!(removal, Some(Removal::Open(_) | Removal::OpenElsewhere));
-    match (&shared, left) {
-        (Some(home), Some(left)) if stays => store_links(&home.object, tx, &left)?,
+    let left = left.filter(|_| stays);
+    match (&shared, &left) {
+        (Some(home), Some(left)) => store_links(&home.object, tx, left)?,
         (Some(home), _) => home.object.punch(tx, 0)?,
         (None, _) if stays => {
             let mut orphan = Inode { class: 0, ctime: Time::now(), ..entry.clone() };
@@ -303,7 +345,14 @@ pub(crate) fn release(dfs: &Dfs, tx: TxRef, (directory, name): (&Object, &[u8]),
     if !stays && entry.kind() != libc::S_IFLNK {
         Object::open_file(dfs.cont, entry.oid, ObjectMode::ReadWrite)?.punch(tx, 0)?;
     }
-    Ok(Released(removal))
+    Ok(Released { removal, left })
+}
+
+/// Remembers a shared inode that was just stored.
+fn note_shared(dfs: &Dfs, inode: &Inode) {
+    if let Some(oid) = inode.shared() {
+        dfs.dentries.note_verbatim(oid, SHARED_INODE, inode);
+    }
 }
 
 /// The shared inode in an object, if it is such an object.
@@ -335,6 +384,7 @@ pub fn set_count(dfs: &Dfs, entry: &Inode, count: u32) -> Result<()> {
 /// Gives the shared inode of an entry, if it has one, the entry's ctime.
 pub(crate) fn touch_shared(dfs: &Dfs, tx: TxRef, entry: &Inode) -> Result<()> {
     let Some(home) = Home::shared_by(dfs, entry)? else { return Ok(()) };
+    dfs.dentries.doubt(home.location.parent, SHARED_INODE);
     let (seconds, nanos) = (entry.ctime.seconds.to_ne_bytes(), entry.ctime.nanos.to_ne_bytes());
     match entry::update_fields(
         &home.object,

@@ -48,7 +48,7 @@ pub(crate) fn entries_of(
         let batch = (limit - entries.len()).min(BATCH);
         entries.extend(list(dfs.cont, dfs.tx, directory, &EVERYTHING, anchor, batch, &mut 0)?);
     }
-    entries.iter().for_each(|(name, inode)| dfs.dentries.note(oid, name, inode));
+    entries.iter().for_each(|(name, inode)| dfs.dentries.note_verbatim(oid, name, inode));
     Ok(entries)
 }
 

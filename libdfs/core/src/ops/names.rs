@@ -87,7 +87,7 @@ pub fn unlink(dfs: &Dfs, parent: &Node, name: &[u8], force: bool) -> Result<()> 
     };
     let is_worth_a_try = dfs.has_heads
         && Seed::of(parent.oid).is_some()
-        && !dfs.dentries.get(parent.oid, name).is_some_and(|known| known.is_exact);
+        && !dfs.dentries.get(parent.oid, name).is_some_and(|known| known.is_verbatim);
     if is_worth_a_try && dfs.held.blind_removal(unlink_unseen).transpose()? == Some(true) {
         dfs.dentries.forget(parent.oid, name);
         return Ok(());
@@ -109,7 +109,7 @@ pub fn remove_if(
     dfs.check_writable()?;
     let directory = parent.directory()?;
     check_name(name)?;
-    let mut seen = dfs.dentries.take(parent.oid, name).filter(|known| known.is_exact).map(|known| known.inode);
+    let mut seen = dfs.dentries.take_verbatim(parent.oid, name);
     loop {
         match remove_entry(dfs, &directory.object, name, seen.take(), &check)? {
             Removed::Whole(oid) => return Ok(oid),
@@ -136,7 +136,7 @@ fn remove_entry(
     seen: Option<Inode>,
     check: impl Fn(&Inode) -> Result<()>,
 ) -> Result<Removed> {
-    let remove = |tx, inode: &Inode| -> Result<Option<Released>> {
+    let remove = |tx, inode: &Inode, release: links::Release| -> Result<Option<Released>> {
         check(inode)?;
         if inode.kind() == libc::S_IFDIR {
             let object = Object::open(dfs.cont, inode.oid, ObjectMode::ReadWrite)?;
@@ -146,12 +146,12 @@ fn remove_entry(
         }
         // What was read or presumed needs no condition: the commit checks it.
         directory.punch_dkey(tx, 0, name)?;
-        links::release(dfs, tx, (directory, name), inode).map(Some)
+        release(dfs, tx, (directory, name), inode).map(Some)
     };
     if let Some(inode) = seen {
         let presume = |tx, inode: &Inode| {
             directory.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
-            Ok((inode.oid, remove(tx, inode)?.ok_or(Errno(libc::ENOTEMPTY))?))
+            Ok((inode.oid, remove(tx, inode, links::release_presuming)?.ok_or(Errno(libc::ENOTEMPTY))?))
         };
         let correct = |tx, inode: &Inode| entry::found_instead(directory, tx, name).unwrap_or_else(|| inode.clone());
         if let Some((oid, released)) = presuming(dfs, inode, presume, correct)? {
@@ -161,7 +161,7 @@ fn remove_entry(
     }
     let (oid, released) = in_transaction(dfs, |tx| {
         let inode = entry::fetch(directory, tx, name)?.ok_or(Errno(libc::ENOENT))?;
-        Ok((inode.oid, remove(tx, &inode)?))
+        Ok((inode.oid, remove(tx, &inode, links::release)?))
     })?;
     let Some(released) = released else { return Ok(Removed::Not(oid)) };
     released.settle(dfs);
@@ -228,7 +228,7 @@ pub fn rename_changing(
     let way =
         Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_parent: new_parent.oid, new_above };
     let presumed = match (dfs.dentries.take(parent.oid, name), dfs.dentries.take(new_parent.oid, new_name)) {
-        (Some(Known { inode, is_exact: true }), replaced @ (None | Some(Known { is_exact: true, .. }))) => {
+        (Some(Known { inode, is_exact: true, .. }), replaced @ (None | Some(Known { is_exact: true, .. }))) => {
             way.take_presuming(inode, replaced.map(|known| known.inode), &check)?
         }
         _ => None,

@@ -161,7 +161,10 @@ pub fn link(mut old: Spot, mut new: Spot) -> Result<()> {
         return Err(unless_taken(&mut new, Errno(libc::EPERM)));
     }
     let may_be_unnamed = old.open.is_some_and(|(_, flags)| flags & (libc::O_TMPFILE | libc::O_EXCL) == libc::O_TMPFILE);
-    let add = if may_be_unnamed { links::link_unnamed } else { links::link };
+    let add = |dfs, node, parent, name| match may_be_unnamed {
+        true => links::link_unnamed(dfs, node, parent, name).map(drop),
+        false => links::link(dfs, node, parent, name),
+    };
     add(&new.connection.dfs, &file.node, new.parent(), &name).map_err(|error| unless_taken(&mut new, error))
 }
 
