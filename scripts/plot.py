@@ -11,6 +11,13 @@ DOCS = Path(__file__).resolve().parent.parent / "docs"
 WIDTH, ROW, LABELS = 860, 19, 440
 #: Ratios on the logarithmic axis.
 TICKS = [0.125, 0.25, 0.5, 1, 2, 4, 8, 16]
+#: Part, peer and title.
+PANELS = [
+    ("mounts", "CephFS", "a default mount, durable and redundant"),
+    ("disk", "upstream", "libdfs, one engine on SSD"),
+    ("redundant", "upstream", "libdfs, three engines in memory, rd_fac 1"),
+    ("memory", "upstream", "one engine in memory"),
+]
 
 
 class Bar(NamedTuple):
@@ -19,19 +26,16 @@ class Bar(NamedTuple):
     ratio: float
 
 
-def table(page: str, heading: str) -> list[list[str]]:
-    """The cells of the first table below a heading, without its head."""
-    block = next(block for block in page.split(f"\n## {heading}\n")[1].split("\n\n") if block.startswith("|"))
-    return [[cell.strip().replace("`", "") for cell in line.split("|")[1:-1]] for line in block.splitlines()[2:]]
+def ratios(page: str, part: str, peer: str) -> list[Bar]:
+    """The medians of the ratios to a peer, in the table of a part of `make bench`."""
+    lines = page.split(f"<!-- {part} -->")[1].strip().splitlines()
+    head, _, *rows = [[cell.strip().replace("`", "") for cell in line.split("|")[1:-1]] for line in lines]
+    column = head.index(f"speed here, to {peer}'s")
+    return [Bar(row[0], float(row[column].split()[0])) for row in rows]
 
 
 def panels(page: str) -> dict[str, list[Bar]]:
-    upstream, system = [], ""
-    for cells in table(page, "Beside upstream"):
-        system = cells[0] or system
-        upstream.append(Bar(f"{system}: {cells[1]}", float(cells[-1])))
-    mount = [Bar(cells[0], float(cells[-2].split()[0])) for cells in table(page, "A mount beside CephFS and MooseFS")]
-    return {"Speed as a multiple of upstream's: libdfs, in memory": upstream, "Speed as a multiple of CephFS's: a default mount, on disk": mount}
+    return {f"Speed as a multiple of {peer}'s: {what}": ratios(page, part, peer) for part, peer, what in PANELS}
 
 
 def x_of(ratio: float) -> int:
