@@ -8,9 +8,10 @@
 //! | SIGUSR2 | forget cached attach information and credentials |
 
 use crate::config::AgentConfig;
+use crate::handover::Handover;
 use crate::monitor::{POLL_INTERVAL, clean_up_machine, evict};
 use crate::service::Service;
-use crate::{handover, telemetry};
+use crate::telemetry;
 use daos_common::{Error, Result};
 use daos_proto::connections::raise_descriptor_limit;
 use daos_proto::drpc::{AGENT_SOCKET, Listener, serve};
@@ -58,7 +59,8 @@ async fn run_async(config: AgentConfig) -> Result<()> {
     let metrics = metrics.map(|listener| tokio::spawn(telemetry::run(listener, config.telemetry.clone())));
 
     let service = Arc::new(Service::new(config));
-    handover::restore(&service.monitor, &service.config.runtime_dir);
+    let handover = Arc::new(Handover::restore(&service.monitor, &service.config.runtime_dir));
+    tokio::spawn(record_mounts(Arc::clone(&service), Arc::clone(&handover)));
     let polling = tokio::spawn(poll(Arc::clone(&service)));
     let commands = Arc::clone(&service);
     let stop = async move {
@@ -82,7 +84,7 @@ async fn run_async(config: AgentConfig) -> Result<()> {
     if let Some(serving) = metrics {
         serving.abort();
     }
-    handover::save(&service.monitor, &service.config.runtime_dir);
+    handover.close(&service.monitor);
     if !service.config.disable_auto_evict && tokio::time::timeout(STOP_GRACE, close_all(&service)).await.is_err() {
         tracing::warn!("stopping although pool connections are still being closed");
     }
@@ -106,6 +108,15 @@ fn announce(listener: &Listener, config: &AgentConfig) {
 async fn close_all(service: &Service) {
     let left = evict(service.monitor.drain(), &service.config).await;
     service.monitor.put_back(left);
+}
+
+async fn record_mounts(service: Arc<Service>, handover: Arc<Handover>) {
+    loop {
+        // Closed connections can wait: to close one again does no harm.
+        let _ = tokio::time::timeout(POLL_INTERVAL, service.mount_connected.notified()).await;
+        let (service, handover) = (Arc::clone(&service), Arc::clone(&handover));
+        let _ = tokio::task::spawn_blocking(move || handover.update(&service.monitor)).await;
+    }
 }
 
 async fn poll(service: Arc<Service>) {

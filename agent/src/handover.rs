@@ -1,54 +1,83 @@
-//! Hands the connections of mounts from a stopping agent to the next, in a file of the runtime directory.
+//! Hands the connections of mounts from one agent to the next, in a file of the runtime directory.
 //!
 //! An eviction would keep a mount from storing its gathered writes before its leases end. So its connections stay open, and the next
-//! agent closes them if it dies.
+//! agent closes them if it dies. The file follows each change, since an agent may be killed.
 
 use crate::monitor::{Monitor, Processes};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 const FILE_NAME: &str = "daos_agent.mounts";
 /// Whoever knows a handle can use it.
 const FILE_MODE: u32 = 0o600;
 
-/// Moves the processes that outlast the agent to the file. If that fails, the monitor keeps them.
-pub fn save(monitor: &Monitor, runtime_dir: &Path) {
-    let path = runtime_dir.join(FILE_NAME);
-    let processes = monitor.take_outlasting();
-    if processes.is_empty() {
-        return;
-    }
-    match write(&path, &processes) {
-        Ok(()) => tracing::info!(processes = processes.len(), "connections of mounts stay open"),
-        Err(error) => {
-            tracing::warn!(file = %path.display(), %error, "mounts can't be left to the next agent, and are evicted");
-            monitor.adopt(processes);
-        }
-    }
+/// The file of a running agent.
+pub struct Handover {
+    path: PathBuf,
+    /// What it holds. `None`: it is left to the next agent.
+    written: Mutex<Option<Processes>>,
 }
 
-/// Moves the processes in the file to the monitor.
-pub fn restore(monitor: &Monitor, runtime_dir: &Path) {
-    let path = runtime_dir.join(FILE_NAME);
-    match take(&path) {
-        Ok(processes) => monitor.adopt(processes),
-        Err(error) if error.kind() == ErrorKind::NotFound => {}
-        Err(error) => {
-            tracing::warn!(file = %path.display(), %error, "earlier mounts aren't watched; if one dies, run `dmg system cleanup`");
+impl Handover {
+    /// Has the monitor watch the processes in the file.
+    pub fn restore(monitor: &Monitor, runtime_dir: &Path) -> Handover {
+        let path = runtime_dir.join(FILE_NAME);
+        let processes = read(&path).unwrap_or_else(|error| {
+            if error.kind() != ErrorKind::NotFound {
+                tracing::warn!(file = %path.display(), %error, "earlier mounts aren't watched; if one dies, run `dmg system cleanup`");
+            }
+            Processes::new()
+        });
+        monitor.adopt(processes.clone());
+        Handover { path, written: Mutex::new(Some(processes)) }
+    }
+
+    /// Writes the processes that outlast the agent, if they have changed.
+    pub fn update(&self, monitor: &Monitor) {
+        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let processes = monitor.outlasting();
+        let Some(written) = written.as_mut().filter(|written| **written != processes) else { return };
+        if let Err(error) = write(&self.path, &processes) {
+            tracing::warn!(file = %self.path.display(), %error, "mounts aren't recorded for the next agent");
+        }
+        *written = processes;
+    }
+
+    /// Moves the running ones from the monitor to the file. If that fails, the monitor keeps them.
+    pub fn close(&self, monitor: &Monitor) {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let processes = monitor.take_outlasting();
+        match write(&self.path, &processes) {
+            _ if processes.is_empty() => {}
+            Ok(()) => tracing::info!(processes = processes.len(), "connections of mounts stay open"),
+            Err(error) => {
+                tracing::warn!(file = %self.path.display(), %error, "mounts can't be left to the next agent, and are evicted");
+                monitor.adopt(processes);
+            }
         }
     }
 }
 
 fn write(path: &Path, processes: &Processes) -> io::Result<()> {
-    File::options().write(true).create_new(true).mode(FILE_MODE).open(path)?.write_all(&serde_json::to_vec(processes)?)
+    if processes.is_empty() {
+        return remove(path);
+    }
+    let draft = path.with_extension("mounts.new");
+    remove(&draft)?;
+    let mut file = File::options().write(true).create_new(true).mode(FILE_MODE).open(&draft)?;
+    file.write_all(&serde_json::to_vec(processes)?)?;
+    fs::rename(draft, path)
 }
 
-fn take(path: &Path) -> io::Result<Processes> {
-    let bytes = fs::read(path);
-    fs::remove_file(path)?;
-    Ok(serde_json::from_slice(&bytes?)?)
+fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path).or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn read(path: &Path) -> io::Result<Processes> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
 }
 
 #[cfg(test)]
@@ -72,10 +101,31 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for (is_mount, below, expected) in [(true, "", [0, 1]), (false, "", [1, 0]), (true, "missing", [1, 0])] {
             let agents = [watching_this_process(is_mount), Monitor::default()];
-            save(&agents[0], &directory.path().join(below));
-            restore(&agents[1], &directory.path().join(below));
+            let runtime_dir = directory.path().join(below);
+            let first = Handover::restore(&Monitor::default(), &runtime_dir);
+            first.close(&agents[0]);
+            first.update(&agents[0]);
+            Handover::restore(&agents[1], &runtime_dir);
             assert_eq!(agents.map(|agent| agent.drain().len()), expected);
         }
+    }
+
+    /// Aim: after any number of killed agents, the next one knows of a mount's connection, until that is closed.
+    #[test]
+    fn killed_agents_hand_over() {
+        let directory = tempfile::tempdir().unwrap();
+        let known_to_next = || {
+            let next = Monitor::default();
+            Handover::restore(&next, directory.path()).update(&next);
+            next.drain().len()
+        };
+        let monitor = watching_this_process(true);
+        let handover = Handover::restore(&monitor, directory.path());
+        handover.update(&monitor);
+        assert_eq!([known_to_next(), known_to_next()], [1, 1]);
+        monitor.drain();
+        handover.update(&monitor);
+        assert_eq!(known_to_next(), 0);
     }
 
     /// Aim: a damaged file is not in the way of the next handover.
@@ -84,8 +134,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join(FILE_NAME), "{").unwrap();
         let monitor = watching_this_process(true);
-        restore(&monitor, directory.path());
-        save(&monitor, directory.path());
+        Handover::restore(&monitor, directory.path()).close(&monitor);
         assert!(monitor.drain().is_empty());
     }
 }

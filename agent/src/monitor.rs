@@ -38,7 +38,7 @@ struct State {
 pub type Processes = HashMap<i32, Process>;
 
 /// A process with connections. It is stored in [`crate::handover`].
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
     /// When it started, in clock ticks since boot: another process may get the same id later.
     started: u64,
@@ -122,6 +122,13 @@ impl Monitor {
             }
         }
         std::mem::take(&mut state.pending)
+    }
+
+    /// The processes that outlast the agent.
+    pub fn outlasting(&self) -> Processes {
+        let state = self.lock();
+        let outlasting = state.processes.iter().filter(|(_, process)| process.outlasts_agent);
+        outlasting.map(|(pid, process)| (*pid, process.clone())).collect()
     }
 
     /// Takes the running processes that outlast the agent.

@@ -11,6 +11,7 @@ use daos_proto::auth::{DataKey, GetCredResp};
 use daos_proto::drpc::{AsyncHandler, Method, Module, Peer, Reason, Reply, Status, decode_body};
 use daos_proto::mgmt::{ClientTelemetryResp, GetAttachInfoReq, GetAttachInfoResp, PoolMonitorReq};
 use std::sync::Arc;
+use tokio::sync::Notify;
 
 /// Everything that a call needs.
 #[derive(Debug)]
@@ -20,6 +21,8 @@ pub struct Service {
     pub attach: AttachCache,
     pub credentials: Arc<Credentials>,
     pub monitor: Monitor,
+    /// Told when a mount connects, so that [`crate::handover`] records it at once.
+    pub mount_connected: Notify,
 }
 
 impl Service {
@@ -31,6 +34,7 @@ impl Service {
             attach: AttachCache::default(),
             credentials: Arc::default(),
             monitor: Monitor::default(),
+            mount_connected: Notify::new(),
         }
     }
 
@@ -102,6 +106,9 @@ impl AsyncHandler for Service {
                     Some(error) => Err(error),
                     None => self.monitor.connected(peer.pid, &request),
                 };
+                if request.outlasts_agent {
+                    self.mount_connected.notify_one();
+                }
                 self.noted(peer, "pool connection", outcome)
             }
             Method::NotifyPoolDisconnect => {

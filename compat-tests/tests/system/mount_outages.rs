@@ -7,6 +7,7 @@ use daos_launcher::{Cluster, Signal, signal};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
@@ -193,9 +194,10 @@ fn delayed_writes_do_no_harm() {
     let cluster = Cluster::start(1);
     cluster.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
     cluster.said("daos", &["container", "create", "tank", "posix", "--type=POSIX"]);
-    // Its agent is killed, so the next one doesn't know of it, and doesn't evict it.
+    // Without the list of mounts, the next agent doesn't know of this one, and doesn't evict it.
     let other = Mount::new(&cluster, "other", &[]);
-    cluster.agent.kill();
+    cluster.agent.stop();
+    fs::remove_file(list_of_mounts(&cluster)).expect("the list");
     cluster.agent.start();
     wait_until("the agent", || cluster.tool("daos", &["pool", "list"]).status.success());
     let evicted = Mount::new(&cluster, "evicted", &[]);
@@ -229,6 +231,10 @@ fn delayed_writes_do_no_harm() {
     assert_eq!(fs::read_to_string(other.path("locked")).expect("read"), "new");
 }
 
+fn list_of_mounts(cluster: &Cluster) -> PathBuf {
+    Path::new(cluster.agent.config["runtime_dir"].as_str().expect("a path")).join("daos_agent.mounts")
+}
+
 /// How many handles the container has beside that of the query.
 fn container_handles(cluster: &Cluster) -> u64 {
     let said = cluster.said("daos", &["--json", "container", "query", "tank", "posix"]);
@@ -236,7 +242,7 @@ fn container_handles(cluster: &Cluster) -> u64 {
     answer["response"]["num_handles"].as_u64().expect("a count") - 1
 }
 
-/// Aim: mounts work while the agent is stopped. A later agent closes the handles of those that have died.
+/// Aim: mounts work while the agent is killed or stopped. A later agent closes the handles of those that have died.
 #[test]
 fn mounts_outlast_the_agent() {
     if !there_is_fuse() {
@@ -247,8 +253,17 @@ fn mounts_outlast_the_agent() {
     cluster.said("daos", &["container", "create", "tank", "posix", "--type=POSIX"]);
     let mounts =
         ["first", "second"].map(|name| Mount::new(&cluster, name, &["--enable-wb-cache", "-o", "outage_timeout=20"]));
+    let is_listed = |mount: &Mount| {
+        fs::read_to_string(list_of_mounts(&cluster))
+            .is_ok_and(|list| list.contains(&format!("\"{}\"", mount.process())))
+    };
+    wait_until("the list of mounts", || mounts.iter().all(is_listed));
     for (mount, left) in mounts.iter().zip([1, 0]) {
-        cluster.agent.stop();
+        if left == 1 {
+            cluster.agent.kill()
+        } else {
+            cluster.agent.stop()
+        }
         fs::write(mount.path("file"), [left]).expect("written without an agent");
         assert_eq!(fs::read(mounts[1].path("file")).expect("read"), [left]);
         signal(mount.process(), Signal::KILL);
