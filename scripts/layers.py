@@ -79,7 +79,7 @@ LAYERS = {
     ),
     "tools/dfuse/src": (
         "sync log watchdog system_call short_reads pages page_writes appends "
-        "options caching convert reply signals outage truncation extension lock_flags lock_holders "
+        "options caching convert reply signals wake outage truncation extension link_counts lock_flags lock_holders "
         "background mount_helper borrowed lease in_flight pending "
         "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog "
         "readahead handles kernel revalidate views coherence locks write_back "

@@ -4,8 +4,8 @@ use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::System;
 use crate::snap_directory::succeeds;
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::os::unix::fs::FileExt;
+use std::io::{ErrorKind, Read, Write};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -96,9 +96,68 @@ fn creating_what_others_remove() {
                 for round in 0..300 {
                     File::options().create(true).write(true).truncate(round % 2 == 0).open(&path).expect("open");
                     let removed = fs::remove_file(&path).map_err(|error| error.kind());
-                    assert!(matches!(removed, Ok(()) | Err(std::io::ErrorKind::NotFound)), "{removed:?}");
+                    assert!(matches!(removed, Ok(()) | Err(ErrorKind::NotFound)), "{removed:?}");
                 }
             });
+        }
+    });
+}
+
+/// Aim: a file that always has a name can be linked, and has a link count, while other threads remove its other names.
+#[test]
+fn linking_beside_unlinks() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let mount = Mount::new(&system, "mount", &[]);
+    let kept = &mount.path("kept");
+    fs::write(kept, "x").expect("a file");
+    std::thread::scope(|scope| {
+        let linkers = ["a", "b"].map(|name| {
+            fs::create_dir(mount.path(name)).expect("a directory");
+            let (link, other) = (mount.path(name).join("link"), mount.path(name).join("other"));
+            scope.spawn(move || {
+                for round in 0..500 {
+                    fs::hard_link(kept, &link).expect("linked");
+                    if round % 8 == 0 {
+                        fs::write(&other, "").and_then(|()| fs::rename(&other, &link)).expect("replaced");
+                    }
+                    fs::remove_file(&link).expect("removed");
+                }
+            })
+        });
+        while !linkers.iter().all(|linker| linker.is_finished()) {
+            let links = fs::metadata(kept).expect("stat").nlink();
+            assert!((1..=3).contains(&links), "{links} links");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    });
+    assert_eq!(fs::metadata(kept).expect("stat").nlink(), 1);
+}
+
+/// Aim: a rename succeeds or finds no source, while another mount keeps replacing and removing both names.
+#[test]
+fn renaming_what_others_replace() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let [here, there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    let names = ["a", "b"];
+    std::thread::scope(|scope| {
+        let replacer = scope.spawn(|| {
+            for round in 0..1000 {
+                fs::write(there.path("new"), "").expect("a file");
+                fs::rename(there.path("new"), there.path(names[round / 3 % 2])).expect("replaced");
+            }
+        });
+        for round in (0..).take_while(|_| !replacer.is_finished()) {
+            let renamed = fs::rename(here.path(names[round % 2]), here.path(names[1 - round % 2]));
+            assert!(
+                matches!(renamed.as_ref().map_err(|it| it.kind()), Ok(()) | Err(ErrorKind::NotFound)),
+                "{renamed:?}"
+            );
         }
     });
 }

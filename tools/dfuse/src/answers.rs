@@ -11,6 +11,7 @@ use crate::handles::{Handle, Handles};
 use crate::inodes::{Inode, ROOT};
 use crate::ioctl::Ioctls;
 use crate::locks::LockDesk;
+use crate::outage::Wait;
 use crate::pages::{Mark, Occasion};
 use crate::queues::Transfers;
 use crate::reply::answered;
@@ -190,9 +191,22 @@ impl Answers {
             let _ = files::stat(inode);
         }
         let asked = inode.known().pages.mark();
-        let (attributes, timeout) =
-            coherence::attributes(&self.tree.kernel, inode, inode.stat(), asked, Occasion::Entry);
+        let (attributes, timeout) = self.attributes(inode, inode.stat(), asked, Occasion::Entry);
         (attributes, if inode.number == inode.shown_number { timeout } else { Duration::ZERO })
+    }
+
+    /// As [`coherence::attributes`], with the link count that [`crate::link_counts`] asks for.
+    fn attributes(&self, inode: &Inode, stat: Stat, asked: Mark, occasion: Occasion) -> (FileAttr, Duration) {
+        let (counts, caller) = (&self.tree.link_counts, Wait::current().thread());
+        if occasion == Occasion::Look {
+            counts.wait(inode.number, caller);
+        }
+        let (told, timeout) = coherence::attributes(&self.tree.kernel, inode, stat, asked, occasion);
+        let is_unseen = matches!(occasion, Occasion::Entry | Occasion::Read);
+        if is_unseen && told.nlink > 0 && counts.is_pending(inode.number, caller) {
+            return (FileAttr { nlink: told.nlink.saturating_add(1), ..told }, Duration::ZERO);
+        }
+        (told, timeout)
     }
 
     /// Answers without a name, with attributes that were read after `asked`.
@@ -205,7 +219,7 @@ impl Answers {
         timeout_max: Duration,
         reply: ReplyAttr,
     ) {
-        let (attributes, mut timeout) = coherence::attributes(&self.tree.kernel, inode, stat, asked, occasion);
+        let (attributes, mut timeout) = self.attributes(inode, stat, asked, occasion);
         if occasion == Occasion::Change {
             timeout = unless_acl_is_cached(inode, timeout);
         }

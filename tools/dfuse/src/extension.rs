@@ -4,20 +4,15 @@
 //! the size waits for that: it may map the new bytes, or read what another client has written before them.
 
 use crate::convert::TRANSFER_MAX;
-use crate::signals;
 use crate::sync::locked;
 use crate::system_call::{WriteCall, line_of};
+use crate::wake::{POLL_TIME, Progress, Wake};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 /// How long the call may go on after its first answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// What is waited for a running thread whose times can't be read.
-const WAKE_TIME: Duration = Duration::from_millis(20);
-/// A thread that has run for so long without a request has left the call.
-const RUN_TIME: Duration = Duration::from_millis(2);
-const POLL_TIME: Duration = Duration::from_micros(200);
 /// What a `writev` is taken to write. Reading its vector could fault a page in that the request has locked.
 const VECTOR_BYTES: u64 = 16 << 20;
 const PAGE_BYTES: u64 = 4096;
@@ -78,16 +73,14 @@ impl Extensions {
         let Some(write) = locked(&self.0).clone().filter(is_wanted) else { return };
         let is_it = |last: &Arc<Write>| Arc::ptr_eq(last, &write);
         let answered = write.answered.wait();
-        let mut running_since = None;
+        let mut wake = Wake::new(write.thread, *answered);
         while answered.elapsed() < TIMEOUT && locked(&self.0).as_ref().is_some_and(is_it) {
-            let is_over = match (signals::is_running(write.thread), cpu_time(write.thread)) {
-                (Some(true), Some(now)) => now >= *running_since.get_or_insert(now) + RUN_TIME,
-                (Some(false), _) => {
-                    running_since = None;
+            let is_over = match wake.progress() {
+                Progress::Waking => false,
+                Progress::Asleep => {
                     write.call.is_none() || line_of(write.thread).is_some_and(|now| Some(now) != write.call)
                 }
-                (Some(true), None) => answered.elapsed() >= WAKE_TIME,
-                (None, _) => true,
+                Progress::Gone => true,
             };
             if is_over {
                 break;
@@ -102,11 +95,6 @@ impl Drop for Extension {
     fn drop(&mut self) {
         self.0.answered.get_or_init(Instant::now);
     }
-}
-
-fn cpu_time(thread: u32) -> Option<Duration> {
-    let line = std::fs::read_to_string(format!("/proc/{thread}/schedstat")).ok()?;
-    line.split(' ').next()?.parse().ok().map(Duration::from_nanos)
 }
 
 /// How much a thread's call writes at most; `None` if it is not seen in a write.

@@ -27,6 +27,7 @@ mod inodes;
 mod ioctl;
 mod kernel;
 mod lease;
+mod link_counts;
 mod links;
 mod lock_access;
 mod lock_flags;
@@ -64,6 +65,7 @@ mod tree;
 mod truncation;
 mod views;
 mod volume;
+mod wake;
 mod watchdog;
 mod write_back;
 

@@ -37,10 +37,11 @@ pub fn lookup(own: &Arc<Answers>, caller: Caller, parent: INodeNo, name: &[u8], 
         return own.reply_entry(snapshots::enter_directory(&own.tree, &parent), reply);
     }
     // In a directory that has moved, the call may have been sent back and may go on to make the name.
+    let location = Location::new(parent.node.oid, name);
     if !has_moved(&parent) {
-        own.tree.retries.found_nothing(caller.thread);
+        own.tree.retries.found_nothing(caller.thread, &location);
     }
-    let missing = missing.max(parent.volume.promise_name(&Location::new(parent.node.oid, name), None));
+    let missing = missing.max(parent.volume.promise_name(&location, None));
     if missing.is_zero() {
         return reply.error(Errno::ENOENT);
     }
@@ -49,6 +50,7 @@ pub fn lookup(own: &Arc<Answers>, caller: Caller, parent: INodeNo, name: &[u8], 
 }
 
 pub fn unlink(own: &Answers, caller: Caller, parent: INodeNo, name: &[u8], reply: ReplyEmpty) {
+    let _request = own.tree.link_counts.begin_request();
     answered!(reply, own.admit(caller, parent, Use::Write));
     let parent = answered!(reply, own.tree.directory(parent.0));
     answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));

@@ -8,6 +8,7 @@ use crate::inodes::Inode;
 use crate::sync::locked;
 use crate::system_call::{is_creating_open, line_of};
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::location::Location;
 use daos_dfs::mount::open_files::Hold;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -34,6 +35,8 @@ struct Retry {
     call: Option<String>,
     /// Keeps the file that it has come to from this mount's removals: the kernel won't look a third time.
     hold: Option<Arc<Hold>>,
+    /// The name that its last lookup didn't find. The call counts as over, unless [`Retries::go_on_at`] says otherwise.
+    missing: Option<Location>,
 }
 
 impl Retries {
@@ -75,11 +78,11 @@ impl Retries {
 
     /// Notes what a thread has looked up: a call that was sent back comes there by fresh names. Whether it now holds that file.
     pub fn found(&self, thread: u32, inode: &Inode) -> bool {
-        let is_sent_back = locked(&self.0).contains_key(&thread);
+        let is_sent_back = locked(&self.0).get(&thread).is_some_and(|retry| retry.missing.is_none());
         let is_needed = is_sent_back && !inode.is_directory() && self.of(thread).is_some();
         // Holds are taken and dropped outside the lock, since both may wait for the engines.
         let mut hold = is_needed.then(|| Arc::new(inode.volume.dfs.hold(inode.node.oid)));
-        if let Some(retry) = locked(&self.0).get_mut(&thread) {
+        if let Some(retry) = locked(&self.0).get_mut(&thread).filter(|retry| retry.missing.is_none()) {
             retry.since = Instant::now();
             retry.number = inode.number;
             std::mem::swap(&mut retry.hold, &mut hold);
@@ -88,9 +91,21 @@ impl Retries {
     }
 
     /// Notes that a thread's lookup has found nothing. That ends its call, unless it may create the file: then it looks once more.
-    pub fn found_nothing(&self, thread: u32) {
-        if !self.of(thread).and_then(|retry| retry.call).is_some_and(|call| is_creating_open(&call)) {
-            self.finished(thread);
+    pub fn found_nothing(&self, thread: u32, name: &Location) {
+        let Some(ended) = self.of(thread).filter(|retry| !retry.call.as_deref().is_some_and(is_creating_open)) else {
+            return;
+        };
+        if let Some(retry) = locked(&self.0).get_mut(&thread) {
+            (retry.since, retry.hold, retry.missing) = (Instant::now(), None, Some(name.clone()));
+        }
+        // It has the last reference to the hold.
+        drop(ended);
+    }
+
+    /// Notes that a thread renames something to this name. If its last lookup didn't find that, the call has gone on.
+    pub fn go_on_at(&self, thread: u32, name: &Location) {
+        if let Some(retry) = locked(&self.0).get_mut(&thread) {
+            retry.missing.take_if(|missing| missing == name);
         }
     }
 
@@ -118,14 +133,14 @@ impl Retries {
     /// ESTALE, always.
     pub fn begin(&self, thread: u32, number: u64) -> Result<()> {
         self.finished(thread);
-        let retry = Retry { since: Instant::now(), number, call: line_of(thread), hold: None };
+        let retry = Retry { since: Instant::now(), number, call: line_of(thread), hold: None, missing: None };
         locked(&self.0).insert(thread, retry);
         Errno::err(libc::ESTALE)
     }
 
     /// A thread's retry, unless it is seen to be in another call by now.
     fn of(&self, thread: u32) -> Option<Retry> {
-        let retry = locked(&self.0).get(&thread).cloned()?;
+        let retry = locked(&self.0).get(&thread).filter(|retry| retry.missing.is_none()).cloned()?;
         if retry.call.as_ref().is_some_and(|call| line_of(thread).is_some_and(|now| now != *call)) {
             self.finished(thread);
             return None;

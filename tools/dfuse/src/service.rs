@@ -284,6 +284,7 @@ impl Filesystem for Service {
         let name = name.as_bytes().to_vec();
         let new_name = new_name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            let _request = own.tree.link_counts.begin_request();
             answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
             let new_parent = answered!(reply, own.tree.directory(new_parent.0));
@@ -291,8 +292,9 @@ impl Filesystem for Service {
                 true => Ok(()),
                 false => own.tree.checking_directory(caller.thread, &new_parent, || Ok(())),
             };
-            answered!(reply, own.tree.checking_directory(caller.thread, &parent, check_new_parent));
             let names = [Location::new(parent.node.oid, &name), Location::new(new_parent.node.oid, &new_name)];
+            own.tree.retries.go_on_at(caller.thread, &names[1]);
+            answered!(reply, own.tree.checking_directory(caller.thread, &parent, check_new_parent));
             let moving = &names[..if flags == RenameFlags::RENAME_EXCHANGE { 2 } else { 1 }];
             let moves = |inode: &Inode| inode.volume.id == parent.volume.id && moving.contains(&inode.node.location());
             answered!(reply, own.write_back.complete(&own.handles, moves));

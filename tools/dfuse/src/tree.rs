@@ -4,8 +4,10 @@
 use crate::catalog::Catalog;
 use crate::inodes::{Inode, Inodes, Standing};
 use crate::kernel::{Kernel, in_thread};
+use crate::link_counts::LinkCounts;
 use crate::links::{self, Links, Way};
 use crate::log::log;
+use crate::outage::Wait;
 use crate::revalidate::{Retries, has_moved, retries_lookups};
 use crate::routes::Route;
 use crate::views::{self, Views};
@@ -55,6 +57,8 @@ pub struct Tree {
     pub views: Views,
     /// Who was sent back for a stale name.
     pub retries: Retries,
+    /// The removals of hard links that are under way.
+    pub link_counts: LinkCounts,
     /// Its kernel.
     pub kernel: Kernel,
 }
@@ -71,6 +75,7 @@ impl Tree {
             links: Links::new(access),
             views: Views::default(),
             retries: Retries::default(),
+            link_counts: LinkCounts::default(),
             kernel: Kernel::default(),
         };
         let (root, stat) = root_of(&volume)?;
@@ -91,6 +96,7 @@ impl Tree {
             links: Links::new(access),
             views: Views::default(),
             retries: Retries::default(),
+            link_counts: LinkCounts::default(),
             kernel: Kernel::default(),
         }
     }
@@ -389,6 +395,9 @@ impl Tree {
     pub fn may_lose_name(&self, parent: &Inode, oid: ObjectId) {
         if let Some(inode) = self.inodes.find(parent, oid) {
             inode.known().standing = Standing::MaybeRemoved;
+            if inode.node.shared().is_some() {
+                self.link_counts.note_removal(inode.number, Wait::current().thread());
+            }
         }
     }
 
@@ -445,6 +454,11 @@ impl Tree {
             }
         })?;
         renamed.replaced.into_iter().for_each(|oid| self.lost_name(to.0, oid));
+        if !is_known_there(renamed.moved) {
+            // The call can't be sent back again, so the kernel gives the new name to the wrong file.
+            let (kernel, parent, name) = (self.kernel.clone(), to.0.number, to.1.to_vec());
+            in_thread(move || kernel.expire_name(parent, &name));
+        }
         self.moved(renamed.moved, to.0, to.1);
         Ok(())
     }
