@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 const FILE_NAME: &str = "daos_agent.mounts";
@@ -19,6 +20,8 @@ pub struct Handover {
     path: PathBuf,
     /// What it holds. `None`: it is left to the next agent.
     written: Mutex<Option<Processes>>,
+    /// The last update has failed, which was logged.
+    is_failing: AtomicBool,
 }
 
 impl Handover {
@@ -32,7 +35,7 @@ impl Handover {
             Processes::new()
         });
         monitor.adopt(processes.clone());
-        Handover { path, written: Mutex::new(Some(processes)) }
+        Handover { path, written: Mutex::new(Some(processes)), is_failing: AtomicBool::new(false) }
     }
 
     /// Writes the processes that outlast the agent, if they have changed.
@@ -40,23 +43,32 @@ impl Handover {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let processes = monitor.outlasting();
         let Some(written) = written.as_mut().filter(|written| **written != processes) else { return };
-        if let Err(error) = write(&self.path, &processes) {
-            tracing::warn!(file = %self.path.display(), %error, "mounts aren't recorded for the next agent");
+        match write(&self.path, &processes) {
+            Ok(()) => {
+                *written = processes;
+                self.is_failing.store(false, Ordering::Relaxed);
+            }
+            Err(_) if self.is_failing.swap(true, Ordering::Relaxed) => {}
+            Err(error) => {
+                tracing::warn!(file = %self.path.display(), %error, "mounts aren't recorded for the next agent; trying again");
+            }
         }
-        *written = processes;
     }
 
-    /// Moves the running ones from the monitor to the file. If that fails, the monitor keeps them.
+    /// Moves the running ones from the monitor to the file. The monitor keeps those that can't be recorded.
     pub fn close(&self, monitor: &Monitor) {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let processes = monitor.take_outlasting();
-        match write(&self.path, &processes) {
-            _ if processes.is_empty() => {}
-            Ok(()) => tracing::info!(processes = processes.len(), "connections of mounts stay open"),
-            Err(error) => {
+        let written = self.written.lock().unwrap_or_else(PoisonError::into_inner).take().unwrap_or_default();
+        let mut processes = monitor.take_outlasting();
+        let left = processes.len();
+        let outcome = write(&self.path, &processes);
+        processes.retain(|pid, process| written.get(pid) != Some(process));
+        match outcome {
+            Err(error) if !processes.is_empty() => {
                 tracing::warn!(file = %self.path.display(), %error, "mounts can't be left to the next agent, and are evicted");
                 monitor.adopt(processes);
             }
+            _ if left > 0 => tracing::info!(processes = left, "connections of mounts stay open"),
+            _ => {}
         }
     }
 }
@@ -126,6 +138,23 @@ mod tests {
         monitor.drain();
         handover.update(&monitor);
         assert_eq!(known_to_next(), 0);
+    }
+
+    /// Aim: a failed write is made up for, and a mount that is recorded isn't evicted for a later failure.
+    #[test]
+    fn writes_fail_for_a_while() {
+        let directory = tempfile::tempdir().unwrap();
+        let obstacle = directory.path().join(FILE_NAME).with_extension("mounts.new");
+        let agents = [watching_this_process(true), Monitor::default()];
+        let handover = Handover::restore(&agents[0], directory.path());
+        fs::create_dir(&obstacle).unwrap();
+        handover.update(&agents[0]);
+        fs::remove_dir(&obstacle).unwrap();
+        handover.update(&agents[0]);
+        fs::create_dir(&obstacle).unwrap();
+        handover.close(&agents[0]);
+        Handover::restore(&agents[1], directory.path());
+        assert_eq!(agents.map(|agent| agent.drain().len()), [0, 1]);
     }
 
     /// Aim: a damaged file is not in the way of the next handover.
