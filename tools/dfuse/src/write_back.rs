@@ -278,11 +278,13 @@ impl WriteBack {
         if !self.is_enabled {
             return Ok(());
         }
+        let mut outcome = Ok(());
+        // One failed call counts for all handles.
         for handle in handles.writable().iter().filter(|handle| is_it(&handle.inode)) {
             self.flush_contents(&handle.inode);
-            check_before_rename(handle)?;
+            outcome = outcome.and(check_before_rename(handle));
         }
-        Ok(())
+        outcome
     }
 
     /// Commits the deferred changes of all containers.
