@@ -198,8 +198,8 @@ impl Answers {
     /// As [`coherence::attributes`], with the link count that [`crate::link_counts`] asks for.
     fn attributes(&self, inode: &Inode, stat: Stat, asked: Mark, occasion: Occasion) -> (FileAttr, Duration) {
         let (counts, caller) = (&self.tree.link_counts, Wait::current().thread());
-        if occasion == Occasion::Look {
-            counts.wait(inode.number, caller);
+        if occasion == Occasion::Look && counts.wait(inode.number, caller) {
+            inode.known().pages.overtake();
         }
         let (told, timeout) = coherence::attributes(&self.tree.kernel, inode, stat, asked, occasion);
         let is_unseen = matches!(occasion, Occasion::Entry | Occasion::Read);

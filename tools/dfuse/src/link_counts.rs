@@ -6,76 +6,94 @@
 
 use crate::sync::locked;
 use crate::wake::{POLL_TIME, Progress, Wake};
-use std::sync::Mutex;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 /// How long an answer is held back at most, and how long a removal is remembered after its own answer.
 const TIMEOUT: Duration = Duration::from_millis(500);
+/// How many names are remembered. The kernel looks a hard link up just before it removes it.
+const TOLD_MAX: usize = 256;
 
-/// The removals of hard links that the kernel may be yet to subtract: at most one for each inode, which it locks for that.
 #[derive(Default)]
-pub struct LinkCounts(Mutex<Vec<Removal>>);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Removal {
-    number: u64,
-    caller: u32,
-    state: State,
+pub struct LinkCounts {
+    /// Those that the kernel may be yet to subtract.
+    removals: Mutex<Vec<Arc<Removal>>>,
+    /// The last hard links that were looked up. The kernel lowers the count of that inode, even if another client has replaced the name.
+    told: Mutex<VecDeque<Link>>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    ServedBy(ThreadId),
-    Answered(Instant),
+/// A name of an inode, as the kernel has it.
+struct Link {
+    parent: u64,
+    name: Vec<u8>,
+    number: u64,
+}
+
+struct Removal {
+    number: u64,
+    /// The program's thread.
+    caller: u32,
+    /// The thread that serves its request.
+    server: ThreadId,
+    answered: OnceLock<Instant>,
 }
 
 /// A request that may remove a name. It is dropped after its answer, on the thread that served it.
 pub struct Request<'a>(&'a LinkCounts);
 
 impl LinkCounts {
-    pub fn begin_request(&self) -> Request<'_> {
+    /// Notes that a lookup has found a hard link.
+    pub fn note_link(&self, parent: u64, name: &[u8], number: u64) {
+        let mut told = locked(&self.told);
+        told.truncate(TOLD_MAX - 1);
+        told.push_front(Link { parent, name: name.to_vec(), number });
+    }
+
+    /// Begins a request that removes or replaces a name.
+    pub fn begin_request(&self, parent: u64, name: &[u8], caller: u32) -> Request<'_> {
+        let number = locked(&self.told).iter().find(|it| it.parent == parent && it.name == name).map(|it| it.number);
+        number.into_iter().for_each(|number| self.note_removal(number, caller));
         Request(self)
     }
 
     /// Notes that this thread's [`Request`] is about to remove one of several names of an inode.
     pub fn note_removal(&self, number: u64, caller: u32) {
-        let mut all = locked(&self.0);
-        all.retain(|other| match other.state {
-            _ if other.number == number => false,
-            State::ServedBy(_) => true,
-            State::Answered(at) => other.caller != caller && at.elapsed() < TIMEOUT,
-        });
-        all.push(Removal { number, caller, state: State::ServedBy(std::thread::current().id()) });
+        let mut all = locked(&self.removals);
+        all.retain(|other| other.answered.get().is_none_or(|at| other.caller != caller && at.elapsed() < TIMEOUT));
+        all.push(Arc::new(Removal { number, caller, server: std::thread::current().id(), answered: OnceLock::new() }));
     }
 
     /// Whether the kernel may be yet to lower an inode's count.
     pub fn is_pending(&self, number: u64, caller: u32) -> bool {
-        self.of(number, caller).is_some_and(|removal| !self.is_over(removal, &mut None))
+        self.of(number, caller).iter().any(|removal| !self.is_over(removal, &mut None))
     }
 
-    /// Waits until it has done so.
-    pub fn wait(&self, number: u64, caller: u32) {
-        let Some(first) = self.of(number, caller) else { return };
-        let (began, mut wake) = (Instant::now(), None);
-        while began.elapsed() < TIMEOUT
-            && self.of(number, caller).is_some_and(|now| now.caller == first.caller && !self.is_over(now, &mut wake))
-        {
-            std::thread::sleep(POLL_TIME);
+    /// Waits until it has done so. Whether that may have been after the caller's request began.
+    pub fn wait(&self, number: u64, caller: u32) -> bool {
+        let (removals, began) = (self.of(number, caller), Instant::now());
+        for removal in &removals {
+            let mut wake = None;
+            while began.elapsed() < TIMEOUT && !self.is_over(removal, &mut wake) {
+                std::thread::sleep(POLL_TIME);
+            }
         }
+        !removals.is_empty()
     }
 
-    fn of(&self, number: u64, caller: u32) -> Option<Removal> {
+    fn of(&self, number: u64, caller: u32) -> Vec<Arc<Removal>> {
         // The kernel gives 0 for each thread that it can't name.
-        locked(&self.0).iter().find(|it| it.number == number && (it.caller != caller || caller == 0)).copied()
+        let concerns = |it: &&Arc<Removal>| it.number == number && (it.caller != caller || caller == 0);
+        locked(&self.removals).iter().filter(concerns).cloned().collect()
     }
 
-    fn is_over(&self, removal: Removal, wake: &mut Option<Wake>) -> bool {
-        let State::Answered(at) = removal.state else { return false };
-        let wake = wake.get_or_insert_with(|| Wake::new(removal.caller, at));
-        let is_over = at.elapsed() >= TIMEOUT || wake.progress() != Progress::Waking;
+    fn is_over(&self, removal: &Arc<Removal>, wake: &mut Option<Wake>) -> bool {
+        let Some(answered) = removal.answered.get() else { return false };
+        let wake = wake.get_or_insert_with(|| Wake::new(removal.caller, *answered));
+        let is_over = answered.elapsed() >= TIMEOUT || wake.progress() != Progress::Waking;
         if is_over {
-            locked(&self.0).retain(|other| *other != removal);
+            locked(&self.removals).retain(|other| !Arc::ptr_eq(other, removal));
         }
         is_over
     }
@@ -83,9 +101,9 @@ impl LinkCounts {
 
 impl Drop for Request<'_> {
     fn drop(&mut self) {
-        let own = State::ServedBy(std::thread::current().id());
-        for removal in locked(&self.0.0).iter_mut().filter(|it| it.state == own) {
-            removal.state = State::Answered(Instant::now());
+        let own = std::thread::current().id();
+        for removal in locked(&self.0.removals).iter().filter(|it| it.server == own) {
+            removal.answered.get_or_init(Instant::now);
         }
     }
 }

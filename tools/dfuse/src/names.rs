@@ -31,6 +31,9 @@ pub fn lookup(own: &Arc<Answers>, caller: Caller, parent: INodeNo, name: &[u8], 
         return own.reply_entry(snapshots::lookup(&own.tree, &parent, name), reply);
     }
     let (found, missing) = (own.tree.lookup(caller.thread, &parent, name), parent.volume.caching().missing_names);
+    if let Some(link) = found.as_ref().ok().filter(|inode| inode.node.shared().is_some()) {
+        own.tree.link_counts.note_link(parent.number, name, link.number);
+    }
     if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
         return own.reply_entry(found, reply);
     } else if views::is_reserved(&parent, name) {
@@ -50,7 +53,7 @@ pub fn lookup(own: &Arc<Answers>, caller: Caller, parent: INodeNo, name: &[u8], 
 }
 
 pub fn unlink(own: &Answers, caller: Caller, parent: INodeNo, name: &[u8], reply: ReplyEmpty) {
-    let _request = own.tree.link_counts.begin_request();
+    let _request = own.tree.link_counts.begin_request(parent.0, name, caller.thread);
     answered!(reply, own.admit(caller, parent, Use::Write));
     let parent = answered!(reply, own.tree.directory(parent.0));
     answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));

@@ -35,6 +35,8 @@ struct Retry {
     call: Option<String>,
     /// Keeps the file that it has come to from this mount's removals: the kernel won't look a third time.
     hold: Option<Arc<Hold>>,
+    /// What it renames, if it was sent back for that.
+    source: Option<Location>,
     /// The name that its last lookup didn't find. The call counts as over, unless [`Retries::go_on_at`] says otherwise.
     missing: Option<Location>,
 }
@@ -95,7 +97,9 @@ impl Retries {
         let Some(ended) = self.of(thread).filter(|retry| !retry.call.as_deref().is_some_and(is_creating_open)) else {
             return;
         };
-        if let Some(retry) = locked(&self.0).get_mut(&thread) {
+        if ended.source.as_ref() == Some(name) {
+            self.finished(thread);
+        } else if let Some(retry) = locked(&self.0).get_mut(&thread) {
             (retry.since, retry.hold, retry.missing) = (Instant::now(), None, Some(name.clone()));
         }
         // It has the last reference to the hold.
@@ -132,8 +136,20 @@ impl Retries {
     /// # Errors
     /// ESTALE, always.
     pub fn begin(&self, thread: u32, number: u64) -> Result<()> {
+        self.begin_with(thread, number, None)
+    }
+
+    /// As [`Retries::begin`], for a rename whose source is stale.
+    ///
+    /// # Errors
+    /// ESTALE, always.
+    pub fn begin_rename(&self, thread: u32, source: Location) -> Result<()> {
+        self.begin_with(thread, 0, Some(source))
+    }
+
+    fn begin_with(&self, thread: u32, number: u64, source: Option<Location>) -> Result<()> {
         self.finished(thread);
-        let retry = Retry { since: Instant::now(), number, call: line_of(thread), hold: None, missing: None };
+        let retry = Retry { since: Instant::now(), number, call: line_of(thread), hold: None, source, missing: None };
         locked(&self.0).insert(thread, retry);
         Errno::err(libc::ESTALE)
     }

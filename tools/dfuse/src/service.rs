@@ -284,7 +284,7 @@ impl Filesystem for Service {
         let name = name.as_bytes().to_vec();
         let new_name = new_name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
-            let _request = own.tree.link_counts.begin_request();
+            let _request = own.tree.link_counts.begin_request(new_parent.0, &new_name, caller.thread);
             answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
             let new_parent = answered!(reply, own.tree.directory(new_parent.0));

@@ -371,14 +371,15 @@ impl Tree {
     pub fn remove(&self, parent: &Inode, name: &[u8], directory: bool) -> Result<()> {
         check_changeable(parent, name)?;
         let volume = &parent.volume;
-        let oid = names::remove_if(&volume.dfs, &parent.node, name, false, |inode| {
-            self.may_lose_name(parent, inode.oid);
-            match inode.kind() == libc::S_IFDIR {
-                is_directory if is_directory == directory => Ok(()),
+        let oid =
+            names::remove_if(&volume.dfs, &parent.node, name, false, |inode| match inode.kind() == libc::S_IFDIR {
+                is_directory if is_directory == directory => {
+                    self.may_lose_name(parent, inode.oid);
+                    Ok(())
+                }
                 true => Errno::err(libc::EISDIR),
                 false => Errno::err(libc::ENOTDIR),
-            }
-        })?;
+            })?;
         self.note_removed(parent, oid);
         Ok(())
     }
@@ -443,7 +444,9 @@ impl Tree {
         let is_link = |oid| !self.links.reached_by((volume.salt, oid)).is_empty();
         let renamed = names::rename_if(&volume.dfs, old, new, |_, moved, replaced| match replaced {
             // The kernel would give the new name to what it believes to have the old one.
-            _ if may_send_back && !is_known_there(moved.oid) && !is_link(moved.oid) => self.retries.begin(thread, 0),
+            _ if may_send_back && !is_known_there(moved.oid) && !is_link(moved.oid) => {
+                self.retries.begin_rename(thread, Location::new(old.0.oid, old.1))
+            }
             Some(_) if !flags.is_empty() => Errno::err(libc::EEXIST),
             Some(there) if there.kind() == libc::S_IFDIR && moved.kind() != libc::S_IFDIR => Errno::err(libc::EISDIR),
             // The link's directory is empty, whatever its container holds.
