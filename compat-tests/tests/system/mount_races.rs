@@ -136,6 +136,41 @@ fn linking_beside_unlinks() {
     assert_eq!(fs::metadata(kept).expect("stat").nlink(), 1);
 }
 
+/// Aim: an open beside the removal or replacement of its file on the same mount finds nothing, or gives a descriptor that can be written.
+#[test]
+fn opening_what_the_mount_removes() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let options: [&[&str]; 3] = [&[], &["--disable-caching"], &["--enable-wb-cache"]];
+    for (index, options) in options.into_iter().enumerate() {
+        let mount = Mount::new(&system, &format!("mount{index}"), options);
+        let (path, is_over) = (mount.path("file"), AtomicBool::new(false));
+        std::thread::scope(|scope| {
+            for _ in 0..3 {
+                scope.spawn(|| {
+                    while !is_over.load(Ordering::Relaxed) {
+                        match File::options().read(true).write(true).open(&path) {
+                            Err(error) if error.kind() == ErrorKind::NotFound => {
+                                std::thread::sleep(Duration::from_millis(1))
+                            }
+                            opened => opened.expect("open").write_all(b"y").expect("written"),
+                        }
+                    }
+                });
+            }
+            let removed = (0..200).try_for_each(|round| {
+                fs::write(mount.path("new"), "x")?;
+                fs::rename(mount.path("new"), &path)?;
+                if round % 2 == 0 { fs::remove_file(&path) } else { Ok(()) }
+            });
+            is_over.store(true, Ordering::Relaxed);
+            removed.expect("replaced and removed");
+        });
+    }
+}
+
 /// Aim: a rename succeeds or finds no source, while another mount keeps replacing and removing both names.
 #[test]
 fn renaming_what_others_replace() {

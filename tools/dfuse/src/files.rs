@@ -167,7 +167,8 @@ pub fn without_privileges(mode: u32) -> u32 {
 pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
     inode.commit_entry();
     let (before, caching) = (inode.known().clone(), inode.volume.caching());
-    if caching.names.is_zero() && caching.attributes.is_zero() && before.standing == Standing::Named {
+    let is_named = before.standing == Standing::Named && !before.has_had_removal;
+    if caching.names.is_zero() && caching.attributes.is_zero() && is_named {
         // The kernel has just looked it up.
         return Ok(false);
     }

@@ -94,6 +94,8 @@ pub struct Known {
     pub sent_back: Vec<u32>,
     /// What this mount has done to its name.
     pub standing: Standing,
+    /// This mount has tried to remove one of its names. A lookup doesn't undo that: its answer may be from before the removal.
+    pub has_had_removal: bool,
     /// Somebody has asked for a lock on it, and has it open still.
     pub has_lockers: bool,
     /// When a directory's default ACL was last read.
@@ -428,6 +430,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         is_name_lost: false,
         sent_back: Vec::new(),
         standing: Standing::Named,
+        has_had_removal: false,
         has_lockers: false,
         default_acl_read: None,
         mode_read: None,

@@ -7,6 +7,7 @@
 use crate::inodes::Inode;
 use crate::sync::locked;
 use crate::system_call::{is_creating_open, line_of};
+use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::location::Location;
 use daos_dfs::mount::open_files::Hold;
@@ -37,7 +38,7 @@ struct Retry {
     hold: Option<Arc<Hold>>,
     /// What it renames, if it was sent back for that.
     source: Option<Location>,
-    /// The name that its last lookup didn't find. The call counts as over, unless [`Retries::go_on_at`] says otherwise.
+    /// The name that its last lookup didn't find. The call counts as over, unless a later request shows otherwise.
     missing: Option<Location>,
 }
 
@@ -97,9 +98,7 @@ impl Retries {
         let Some(ended) = self.of(thread).filter(|retry| !retry.call.as_deref().is_some_and(is_creating_open)) else {
             return;
         };
-        if ended.source.as_ref() == Some(name) {
-            self.finished(thread);
-        } else if let Some(retry) = locked(&self.0).get_mut(&thread) {
+        if let Some(retry) = locked(&self.0).get_mut(&thread) {
             (retry.since, retry.hold, retry.missing) = (Instant::now(), None, Some(name.clone()));
         }
         // It has the last reference to the hold.
@@ -108,8 +107,16 @@ impl Retries {
 
     /// Notes that a thread renames something to this name. If its last lookup didn't find that, the call has gone on.
     pub fn go_on_at(&self, thread: u32, name: &Location) {
-        if let Some(retry) = locked(&self.0).get_mut(&thread) {
+        if let Some(retry) = locked(&self.0).get_mut(&thread).filter(|retry| retry.source.as_ref() != Some(name)) {
             retry.missing.take_if(|missing| missing == name);
+        }
+    }
+
+    /// Notes that a thread's lookup has found a name. If it has just missed that, the call has gone on: the kernel checks a name that it
+    /// has, and looks it up anew when it is gone.
+    pub fn note_appearance(&self, thread: u32, directory: ObjectId, name: &[u8]) {
+        if let Some(retry) = locked(&self.0).get_mut(&thread).filter(|retry| retry.since.elapsed() < RETRY_TIME) {
+            retry.missing.take_if(|missing| missing.parent == directory && missing.name == name);
         }
     }
 

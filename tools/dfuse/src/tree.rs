@@ -234,8 +234,15 @@ impl Tree {
         loop {
             let inode = self.lookup_once(thread, parent, name)?;
             left -= 1;
-            // It may have been removed just before the hold.
-            let is_gone = || matches!(attr::inode_of(&inode.volume.dfs, &inode.node), Err(Errno(libc::ENOENT)));
+            self.retries.note_appearance(thread, parent.node.oid, name);
+            // It may have been removed just before the hold. An orphan's last holder may be destroying it.
+            let is_gone = || {
+                inode.commit_entry();
+                match attr::inode_of(&inode.volume.dfs, &inode.node) {
+                    Ok(stored) => stored.links() == 0,
+                    Err(error) => error == Errno(libc::ENOENT),
+                }
+            };
             if !self.retries.found(thread, &inode) || left == 0 || !is_gone() {
                 return Ok(inode);
             }
@@ -395,7 +402,9 @@ impl Tree {
     /// Notes that this mount is about to remove or replace a name of an object.
     pub fn may_lose_name(&self, parent: &Inode, oid: ObjectId) {
         if let Some(inode) = self.inodes.find(parent, oid) {
-            inode.known().standing = Standing::MaybeRemoved;
+            let mut known = inode.known();
+            (known.standing, known.has_had_removal) = (Standing::MaybeRemoved, true);
+            drop(known);
             if inode.node.shared().is_some() {
                 self.link_counts.note_removal(inode.number, Wait::current().thread());
             }
