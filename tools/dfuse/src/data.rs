@@ -47,7 +47,7 @@ pub struct Io {
     /// Whether the kernel's pages have the data.
     pub path: Path,
     /// Of a buffered write.
-    pub _in_flight: Option<PageWrite>,
+    pub in_flight: Option<PageWrite>,
 }
 
 /// What reads and writes are answered from.
@@ -61,7 +61,7 @@ pub struct Data {
 impl Io {
     /// Of a request that has just come.
     pub fn new(handle: Arc<Handle>, number: u64, thread: u32, offset: u64, path: Path) -> Io {
-        Io { handle, number, thread, arrived: Instant::now(), offset, path, _in_flight: None }
+        Io { handle, number, thread, arrived: Instant::now(), offset, path, in_flight: None }
     }
 
     /// That no lock was lost while it was under way.
@@ -113,7 +113,8 @@ impl Io {
         if written.is_ok() {
             known.pages.extend(end);
         }
-        if written.is_err() || self.path == Path::Direct {
+        let is_overtaken = self.in_flight.as_ref().is_some_and(|write| write.is_overtaken);
+        if written.is_err() || self.path == Path::Direct || is_overtaken {
             known.pages.outdate();
         }
         drop(known);
