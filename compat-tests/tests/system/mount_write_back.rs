@@ -338,7 +338,7 @@ fn a_failed_write_does_not_hide_an_error() {
     close(file).expect("an fsync tells it for good");
 }
 
-/// Aim: a log that has lost writes can be rotated at the second attempt while its writer keeps it open, and the close still tells.
+/// Aim: a log that has lost writes can be rotated at the second attempt while its writers keep it open, and the close still tells.
 #[test]
 fn a_file_with_lost_writes_can_be_rotated() {
     if !there_is_fuse() {
@@ -348,13 +348,16 @@ fn a_file_with_lost_writes_can_be_rotated() {
     ask(&system, "daos", &["container", "set-prop", "dev", "dev", "quota_bytes:4MiB"]);
     let mount = Mount::new(&system, "mount", WRITE_BACK);
     let mut file = File::create_new(mount.path("log")).expect("a file");
+    let mut other = File::options().write(true).open(mount.path("log")).expect("a second descriptor");
     while file.write(&[7; 64 << 10]).is_ok() {
         file.metadata().expect("a stat");
     }
     ask(&system, "daos", &["container", "set-prop", "dev", "dev", "quota_bytes:32MiB"]);
     let rotate = || fs::rename(mount.path("log"), mount.path("log.1")).map_err(|error| error.raw_os_error());
+    let other_has_failed = other.write(b"x").is_err();
     // A write that wasn't gathered has lost nothing.
     let first = rotate();
+    assert_eq!(first.is_err(), other_has_failed);
     if first.is_err() {
         assert_eq!((first, rotate()), (Err(Some(libc::EDQUOT)), Ok(())));
     }
