@@ -18,7 +18,7 @@ const TOLD_MAX: usize = 256;
 
 #[derive(Default)]
 pub struct LinkCounts {
-    /// Those that the kernel may be yet to subtract.
+    /// Removed names that the kernel may not have subtracted from its link count yet.
     removals: Mutex<Vec<Arc<Removal>>>,
     /// The last hard links that were looked up. The kernel lowers the count of that inode, even if another client has replaced the name.
     told: Mutex<VecDeque<Link>>,
@@ -65,12 +65,12 @@ impl LinkCounts {
         all.push(Arc::new(Removal { number, caller, server: std::thread::current().id(), answered: OnceLock::new() }));
     }
 
-    /// Whether the kernel may be yet to lower an inode's count.
+    /// Whether the kernel may still have to lower an inode's count.
     pub fn is_pending(&self, number: u64, caller: u32) -> bool {
         self.of(number, caller).iter().any(|removal| !self.is_over(removal, &mut None))
     }
 
-    /// Waits until it has done so. Whether that may have been after the caller's request began.
+    /// Waits until it has done so. Returns whether there was a removal, which makes the kernel discard the caller's answer.
     pub fn wait(&self, number: u64, caller: u32) -> bool {
         let (removals, began) = (self.of(number, caller), Instant::now());
         for removal in &removals {

@@ -3,7 +3,7 @@
 //! The kernel unlocks a cached page before it sends a write to it. If the page is dropped and read again meanwhile, the read has to wait
 //! for the write. Otherwise the new page would lack it, and a mapping could write the old bytes back.
 //!
-//! The read may even come before the write does. Then the pages count as stale when the write ends.
+//! The read can also reach dfuse before the write. It can't wait then, so the file's cached pages are marked stale when the write ends.
 
 use crate::sync::locked;
 use std::collections::VecDeque;
