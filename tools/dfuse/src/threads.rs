@@ -6,6 +6,7 @@
 
 use crate::outage;
 use crate::sync::locked;
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -42,12 +43,20 @@ struct Spare {
     is_closed: bool,
 }
 
-/// Counts a serving thread as waiting.
-pub struct Blocked<'a>(&'a AtomicUsize);
+thread_local! {
+    /// This thread has a [`Blocked`].
+    static IS_COUNTED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Counts a serving thread as waiting. `None`: an outer one does.
+pub struct Blocked<'a>(Option<&'a AtomicUsize>);
 
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        if let Some(blocked) = self.0 {
+            blocked.fetch_sub(1, Ordering::Relaxed);
+            IS_COUNTED.set(false);
+        }
     }
 }
 
@@ -85,8 +94,11 @@ impl Threads {
     }
 
     fn block_up_to(&self, blocked_max: usize) -> Option<Blocked<'_>> {
-        let (before, blocked) = (self.blocked.fetch_add(1, Ordering::Relaxed), Blocked(&self.blocked));
-        (before < blocked_max).then_some(blocked)
+        if IS_COUNTED.replace(true) {
+            return (self.blocked.load(Ordering::Relaxed) <= blocked_max).then_some(Blocked(None));
+        }
+        let before = self.blocked.fetch_add(1, Ordering::Relaxed);
+        (before < blocked_max).then_some(Blocked(Some(&self.blocked)))
     }
 
     /// Has a spare thread do some work. If there is none and none can be started, the caller does it.
@@ -166,6 +178,18 @@ mod tests {
         drop(closed);
         threads.close();
         assert_eq!((counts(), starts.try_iter().count()), ((0, 0), SPARE_MAX));
+    }
+
+    /// Aim: a thread counts once, so half of them can wait for transfers whatever else they were allowed to wait for.
+    #[test]
+    fn a_thread_counts_once() {
+        let threads = Threads::new(2);
+        let outer = threads.block().unwrap();
+        assert!(threads.block_for_transfer().is_some());
+        let other_may_wait = || std::thread::scope(|scope| scope.spawn(|| threads.block().is_some()).join().unwrap());
+        assert!(!other_may_wait());
+        drop(outer);
+        assert!(other_may_wait());
     }
 
     /// Aim: requests that panic don't use up the spare threads.
