@@ -82,7 +82,7 @@ LAYERS = {
         "options caching convert reply signals wake outage truncation extension link_counts lock_flags lock_holders "
         "background mount_helper borrowed lease in_flight pending "
         "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog "
-        "readahead handles kernel revalidate views coherence locks write_back "
+        "readahead handles kernel overtaken revalidate views coherence locks write_back "
         "tree deferred data files ioctl snapshots file_handles readdir answers "
         "names open_files setattr locking shutdown service"
     ),

@@ -1,13 +1,17 @@
 """growing_file.py SECONDS HERE THERE: a reader sees what another mount has added to a file, while its own mount extends that too."""
 
+import ctypes
+import mmap
 import multiprocessing
 import os
+import random
 import sys
 import threading
 import time
 
 RECORD = b"x" * 40
 SECONDS = float(sys.argv[1])
+random.seed(1)
 
 
 def open_all(name, flags):
@@ -74,6 +78,41 @@ def sizes(flags):
     repeat(lambda: os.write(here, RECORD), others)
 
 
+def evicted_pages():
+    """A follower finds no zeros, although the last page is dropped and read again while a write to it is on its way to dfuse."""
+    here, _, reader = open_all("evicted", 0)
+    half = b"x" * (mmap.PAGESIZE // 2)
+    os.write(here, half)
+    remote = os.open(sys.argv[3], os.O_RDWR | os.O_TMPFILE)
+    os.write(remote, half)
+    mapping = mmap.mmap(remote, len(half), prot=mmap.PROT_READ)
+
+    def own():
+        mapping.madvise(mmap.MADV_DONTNEED)
+        os.posix_fadvise(remote, 0, 0, os.POSIX_FADV_DONTNEED)
+        os.pread(reader, 1, os.lseek(here, 0, os.SEEK_CUR) - 1)
+        # Between its two pages, the write waits for a page fault on the other mount.
+        os.writev(here, [half, mapping])
+
+    source, sink = os.pipe()
+    uncached = os.open(f"/proc/self/fd/{reader}", os.O_RDONLY | os.O_APPEND)
+    c_library = ctypes.CDLL(None)
+    c_library.mmap.restype = ctypes.c_void_p
+
+    def others(offset):
+        # Mapping such a descriptor drops even the pages that a write refers to. Python's mmap would ask dfuse for the size.
+        address = c_library.mmap(None, ctypes.c_size_t(1), mmap.PROT_READ, mmap.MAP_PRIVATE, uncached, ctypes.c_long(0))
+        assert c_library.munmap(ctypes.c_void_p(address), ctypes.c_size_t(1)) == 0
+        for _ in range(random.randrange(50)):
+            sent = os.sendfile(sink, reader, offset, mmap.PAGESIZE)
+            assert os.read(source, sent) == b"x" * sent, f"zeros behind {offset}"
+            offset += sent - 1
+            time.sleep(0.00001)
+        return offset
+
+    repeat(own, others)
+
+
 def long_writes():
     """The same while the kernel sends a write in several requests."""
     here, _, reader = open_all("long", 0)
@@ -91,3 +130,4 @@ strides()
 appends()
 sizes(0)
 sizes(os.O_APPEND)
+evicted_pages()

@@ -7,9 +7,10 @@ use crate::appends::{Action, Piece};
 use crate::extension::Start;
 use crate::handles::Handle;
 use crate::inodes::Inode;
-use crate::kernel::{Kernel, in_thread};
+use crate::kernel::{Kernel, in_thread, in_thread_or_here};
 use crate::locks::LockDesk;
-use crate::page_writes::PageWrite;
+use crate::overtaken;
+use crate::page_writes::{PageRead, PageWrite};
 use crate::pages::Path;
 use crate::queues::{self, Lane, Transfers};
 use crate::readahead::{Block, Version};
@@ -47,7 +48,9 @@ pub struct Io {
     /// Whether the kernel's pages have the data.
     pub path: Path,
     /// Of a buffered write.
-    pub in_flight: Option<PageWrite>,
+    pub page_write: Option<PageWrite>,
+    /// Of a buffered read.
+    pub page_read: Option<PageRead>,
 }
 
 /// What reads and writes are answered from.
@@ -61,7 +64,7 @@ pub struct Data {
 impl Io {
     /// Of a request that has just come.
     pub fn new(handle: Arc<Handle>, number: u64, thread: u32, offset: u64, path: Path) -> Io {
-        Io { handle, number, thread, arrived: Instant::now(), offset, path, in_flight: None }
+        Io { handle, number, thread, arrived: Instant::now(), offset, path, page_write: None, page_read: None }
     }
 
     /// That no lock was lost while it was under way.
@@ -69,7 +72,7 @@ impl Io {
         desk.check(self.number, &self.handle, self.thread)
     }
 
-    fn end_read(&self, desk: &LockDesk, data: &[u8], wanted: usize, reply: ReplyData) {
+    fn end_read(self, desk: &LockDesk, data: &[u8], wanted: usize, reply: ReplyData) {
         answered!(reply, self.check_locks(desk));
         if data.len() == wanted || self.path == Path::Direct {
             return reply.data(data);
@@ -96,13 +99,12 @@ impl Io {
                 complete_from_past(&inode, range, &mut data);
             }
             reply.data(&data);
+            drop(self.page_read);
         });
     }
 
-    fn end_write(&self, desk: &LockDesk, written: Result<()>, bytes: usize, reply: ReplyWrite) {
-        let written = written.and_then(|()| self.check_locks(desk));
+    fn answer_write(&self, written: Result<()>, bytes: usize, reply: ReplyWrite) {
         let inode = &self.handle.inode;
-        inode.note_content_change();
         let is_new = |end: u64| written.is_ok() && end > 0 && !inode.known().pages.may_reach(end - 1);
         let start = if is_new(self.offset) { Start::BehindGap } else { Start::Within };
         let end = self.offset + bytes as u64;
@@ -113,8 +115,7 @@ impl Io {
         if written.is_ok() {
             known.pages.extend(end);
         }
-        let is_overtaken = self.in_flight.as_ref().is_some_and(|write| write.is_overtaken);
-        if written.is_err() || self.path == Path::Direct || is_overtaken {
+        if written.is_err() || self.path == Path::Direct {
             known.pages.outdate();
         }
         drop(known);
@@ -181,8 +182,8 @@ impl Data {
     }
 
     /// Answers a write with these `O_*` flags that may be an append. It may wait for other requests.
-    pub fn write_or_append(&self, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
-        let inode = &request.handle.inode;
+    pub fn write_or_append(self: &Arc<Self>, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
+        let inode = &request.handle.inode.clone();
         let piece = Piece { thread: request.thread, offset: request.offset, data, flags, path: request.path };
         let action = locked(&request.handle.appends).action(piece, inode.number);
         let appended = match &action {
@@ -204,7 +205,7 @@ impl Data {
         if request.path == Path::Direct && has_pages {
             self.kernel.drop_range(inode, request.offset..=u64::MAX);
         }
-        request.end_write(&self.desk, written, data.len(), reply);
+        self.end_write(request, written, data.len(), reply);
     }
 
     fn append(&self, handle: &Handle, data: &[u8], flags: i32) -> Result<()> {
@@ -215,31 +216,48 @@ impl Data {
     }
 
     /// Answers a write at its offset.
-    pub fn write(&self, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
+    pub fn write(self: &Arc<Self>, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
         let inode = request.handle.inode.clone();
         let _io = inode.leases.begin_kernel_io(request.handle.role());
         inode.known().pages.begin_write(request.path);
         let gathered = self.write_back.gather(&request.handle, Position::At(request.offset), data, may_wait(flags));
         if gathered != Ok(false) {
-            return request.end_write(&self.desk, gathered.map(drop), data.len(), reply);
+            return self.end_write(request, gathered.map(drop), data.len(), reply);
         }
         match self.transfers.lane() {
             Lane::Here(_blocked) => {
                 let written = io::write_at(&inode.volume.dfs, &inode.node, request.offset, data);
-                request.end_write(&self.desk, written, data.len(), reply);
+                self.end_write(request, written, data.len(), reply);
             }
             Lane::Queued(queue) => {
-                let desk = self.desk.clone();
+                let own = self.clone();
                 let data = data.to_vec();
                 queues::start(async move {
-                    let inode = &request.handle.inode;
+                    let inode = request.handle.inode.clone();
                     let _io = inode.leases.begin_kernel_io(request.handle.role());
                     let bytes = data.len();
                     let written = io::write_queued(&inode.volume.dfs, &inode.node, &queue, request.offset, data).await;
-                    request.end_write(&desk, written, bytes, reply);
+                    own.end_write(request, written, bytes, reply);
                 });
             }
         }
+    }
+
+    fn end_write(&self, mut request: Io, written: Result<()>, bytes: usize, reply: ReplyWrite) {
+        let written = written.and_then(|()| request.check_locks(&self.desk));
+        request.handle.inode.note_content_change();
+        // Reads that wait for an overtaken write go on from here, since the drop waits for them.
+        let page_write = request.page_write.take_if(|write| write.overtaken.is_some());
+        let Some(write) = page_write.and_then(|mut write| write.overtaken.take()) else {
+            return request.answer_write(written, bytes, reply);
+        };
+        let kernel = self.kernel.clone();
+        // Not in a spare thread, which those reads may need.
+        in_thread_or_here(move || {
+            overtaken::drop_pages(&kernel, &request.handle.inode, &write);
+            drop(write);
+            request.answer_write(written, bytes, reply);
+        });
     }
 }
 

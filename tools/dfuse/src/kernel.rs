@@ -6,7 +6,7 @@ use fuser::{INodeNo, Notifier};
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, mpsc};
 
 /// Logarithm of the smallest page.
 const PAGE_SHIFT: u32 = 12;
@@ -89,4 +89,13 @@ impl Kernel {
 /// in it is dropped, which answers with an error.
 pub fn in_thread(work: impl FnOnce() + Send + 'static) {
     let _ = std::thread::Builder::new().name("dfuse-invalidate".into()).spawn(outage::inherit(work));
+}
+
+/// As [`in_thread`], for work that must not be left out and whose waits are bounded.
+pub fn in_thread_or_here(work: impl FnOnce() + Send + 'static) {
+    let (give, take) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
+    in_thread(move || take.into_iter().for_each(|work| work()));
+    if let Err(mpsc::SendError(work)) = give.send(Box::new(work)) {
+        work();
+    }
 }

@@ -40,6 +40,7 @@ mod names;
 mod open_files;
 mod options;
 mod outage;
+mod overtaken;
 mod page_writes;
 mod pages;
 mod pending;

@@ -57,7 +57,9 @@ pub fn open(own: &Answers, caller: Caller, number: INodeNo, flags: i32, drop_pri
 pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
     let _scope = Wait::of_caller(io.thread).enter();
     let bytes = io.offset..io.offset + u64::from(size);
-    if io.path == Path::Buffered && io.handle.inode.page_writes.begin_read(&bytes, io.thread) {
+    let page_read = (io.path == Path::Buffered).then(|| io.handle.inode.page_writes.begin_read(&bytes, io.thread));
+    let io = Io { page_read, ..io };
+    if io.page_read.as_ref().is_some_and(|read| read.must_wait) {
         // Not in a spare thread: the write may be yet to get one.
         let answers = own.clone();
         return in_thread(move || {
@@ -80,11 +82,11 @@ pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
 pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i32, reply: ReplyWrite) {
     let path = io.path;
     let handle = &io.handle;
-    let bytes = io.offset..io.offset + data.len() as u64;
     // A page of a mapping is written back at its place, and its writer may be waiting in msync.
     let is_of_mapping = how.contains(WriteFlags::FUSE_WRITE_CACHE);
     let writer = (!is_of_mapping).then_some(io.thread);
-    let in_flight = (path == Path::Buffered).then(|| handle.inode.page_writes.begin(bytes, writer));
+    let page_write = (path == Path::Buffered).then(|| handle.inode.page_writes.begin(io.offset, data, writer));
+    let data = &*if is_of_mapping { handle.inode.page_writes.complete(io.offset, data) } else { data.into() };
     let flags = if is_of_mapping { libc::O_DSYNC } else { flags };
     if !is_of_mapping {
         handle.inode.truncations.note_write();
@@ -94,7 +96,7 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
     let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
     // Appends, gathered writes and the check for a removal can't wait in an event queue.
     let may_block = may_append || own.write_back.is_enabled() || removed::is_check_due(&handle.inode.node);
-    let io = Io { in_flight, ..io };
+    let io = Io { page_write, ..io };
     let write = move |own: &Answers, data: &[u8]| {
         if own.write_back.is_enabled() && io.handle.inode.known().has_lockers {
             io.handle.inode.volume.commit_deferred();

@@ -1,101 +1,192 @@
-//! The buffered writes of a file that are in flight.
+//! The buffered writes to one file that are under way, and the reads of their pages.
 //!
 //! The kernel unlocks a cached page before it sends a write to it. If the page is dropped and read again meanwhile, the read has to wait
 //! for the write. Otherwise the new page would lack it, and a mapping could write the old bytes back.
 //!
-//! The read can also reach dfuse before the write. It can't wait then, so the file's cached pages are marked stale when the write ends.
+//! The read may even reach dfuse before the write does. Then the write's pages are dropped before it is answered ([`crate::overtaken`]).
 
 use crate::sync::locked;
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Condvar, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
+use std::time::Instant;
 
-/// How long a write may take from its pages to dfuse, and how many reads may pass it meanwhile.
-const DELAY_MAX: Duration = Duration::from_secs(2);
+/// Older reads are remembered as one that covers them all.
 const READS_MAX: usize = 64;
+/// The kernel gives this for each thread that it can't name.
+const UNKNOWN_THREAD: u32 = 0;
 
-/// Their byte ranges.
+/// Those of one file.
 #[derive(Default)]
 pub struct PageWrites {
-    ranges: Mutex<Vec<Range<u64>>>,
-    /// The reads of pages since the last write call began; the kernel makes those one after another. Locked after `ranges`.
-    reads: Mutex<VecDeque<PageRead>>,
+    state: Mutex<State>,
     ended: Condvar,
 }
 
-struct PageRead {
-    bytes: Range<u64>,
-    thread: u32,
-    arrived: Instant,
+#[derive(Default)]
+struct State {
+    writes: Vec<Range<u64>>,
+    /// Newest first, since the last request of a write call began; the kernel makes those one after another.
+    reads: VecDeque<Arc<RecentRead>>,
+    overtaken: Weak<Overtaken>,
 }
 
-/// One of them, until it is dropped.
+/// What is remembered of a read of pages.
+pub struct RecentRead {
+    bytes: Range<u64>,
+    pub thread: u32,
+    pub answered: OnceLock<Instant>,
+}
+
+/// A write whose pages may have been filled again without its bytes. It is dropped before the write's answer.
+pub struct Overtaken {
+    pub bytes: Range<u64>,
+    data: Vec<u8>,
+    pub by: Vec<Arc<RecentRead>>,
+}
+
+/// A read of pages. It is dropped after its answer.
+pub struct PageRead {
+    record: Arc<RecentRead>,
+    /// A write to its pages is under way.
+    pub must_wait: bool,
+}
+
+/// A write. Reads of its pages wait until it is dropped.
 pub struct PageWrite {
     all: Arc<PageWrites>,
     range: Range<u64>,
-    /// Its pages may have been read again without its bytes.
-    pub is_overtaken: bool,
+    pub overtaken: Option<Arc<Overtaken>>,
 }
 
 impl PageWrites {
     /// `writer` is the thread of a write call; `None` for the pages of a mapping, which aren't dropped while they are written.
-    pub fn begin(self: &Arc<Self>, range: Range<u64>, writer: Option<u32>) -> PageWrite {
-        let mut ranges = locked(&self.ranges);
-        ranges.push(range.clone());
-        let is_overtaken = writer.is_some_and(|writer| {
-            // The kernel gives 0 for each thread that it can't name.
-            let is_of_other = |read: &PageRead| read.thread != writer || writer == 0;
-            std::mem::take(&mut *locked(&self.reads)).iter().any(|read| {
-                is_of_other(read)
-                    && overlap(std::slice::from_ref(&range), &read.bytes)
-                    && read.arrived.elapsed() < DELAY_MAX
-            })
+    pub fn begin(self: &Arc<Self>, offset: u64, data: &[u8], writer: Option<u32>) -> PageWrite {
+        let range = offset..offset + data.len() as u64;
+        let mut state = locked(&self.state);
+        state.writes.push(range.clone());
+        let overtaken = writer.and_then(|writer| {
+            let may_have_passed = |read: &Arc<RecentRead>| {
+                (read.thread != writer || writer == UNKNOWN_THREAD) && overlap(&range, &read.bytes)
+            };
+            let by = Vec::from_iter(std::mem::take(&mut state.reads).into_iter().filter(may_have_passed));
+            let overtaken =
+                (!by.is_empty()).then(|| Arc::new(Overtaken { bytes: range.clone(), data: data.to_vec(), by }))?;
+            state.overtaken = Arc::downgrade(&overtaken);
+            Some(overtaken)
         });
-        PageWrite { all: self.clone(), range, is_overtaken }
+        PageWrite { all: self.clone(), range, overtaken }
     }
 
-    /// Notes a thread's read of pages. Whether it has to wait for a write.
-    pub fn begin_read(&self, bytes: &Range<u64>, thread: u32) -> bool {
-        let ranges = locked(&self.ranges);
-        let mut reads = locked(&self.reads);
-        reads.truncate(READS_MAX - 1);
-        reads.push_front(PageRead { bytes: bytes.clone(), thread, arrived: Instant::now() });
-        overlap(&ranges, bytes)
+    /// The pages of a mapping, with the bytes of an overtaken write that they may lack.
+    pub fn complete<'a>(&self, offset: u64, pages: &'a [u8]) -> Cow<'a, [u8]> {
+        let range = offset..offset + pages.len() as u64;
+        let mut pages = Cow::from(pages);
+        if let Some(write) = locked(&self.state).overtaken.upgrade().filter(|write| overlap(&write.bytes, &range)) {
+            let common = range.start.max(write.bytes.start)..range.end.min(write.bytes.end);
+            let from = |start: u64| (common.start - start) as usize..(common.end - start) as usize;
+            pages.to_mut()[from(offset)].copy_from_slice(&write.data[from(write.bytes.start)]);
+        }
+        pages
     }
 
-    /// Waits until none does. No new one can begin while a read has their pages locked.
+    /// Notes a thread's read of pages.
+    pub fn begin_read(&self, bytes: &Range<u64>, thread: u32) -> PageRead {
+        let record = Arc::new(RecentRead { bytes: bytes.clone(), thread, answered: OnceLock::new() });
+        let mut state = locked(&self.state);
+        state.reads.push_front(record.clone());
+        if state.reads.len() > READS_MAX {
+            let merged = state.reads.drain(READS_MAX - 1..).reduce(|one, other| Arc::new(one.merge(&other)));
+            state.reads.extend(merged);
+        }
+        PageRead { record, must_wait: state.is_written(bytes) }
+    }
+
+    /// The newest reads of these bytes since the last request of a write call.
+    pub fn reads_of(&self, bytes: &Range<u64>) -> Vec<Arc<RecentRead>> {
+        locked(&self.state)
+            .reads
+            .iter()
+            .take(READS_MAX - 1)
+            .filter(|read| overlap(&read.bytes, bytes))
+            .cloned()
+            .collect()
+    }
+
+    /// Whether a write to these bytes is under way.
+    pub fn is_written(&self, bytes: &Range<u64>) -> bool {
+        locked(&self.state).is_written(bytes)
+    }
+
+    /// Waits until none is. No new one can begin while a read has their pages locked.
     pub fn wait_for(&self, bytes: &Range<u64>) {
-        drop(self.ended.wait_while(locked(&self.ranges), |ranges| overlap(ranges, bytes)));
+        drop(self.ended.wait_while(locked(&self.state), |state| state.is_written(bytes)));
+    }
+}
+
+impl State {
+    fn is_written(&self, bytes: &Range<u64>) -> bool {
+        self.writes.iter().any(|write| overlap(write, bytes))
+    }
+}
+
+impl RecentRead {
+    fn merge(&self, other: &RecentRead) -> RecentRead {
+        RecentRead {
+            bytes: self.bytes.start.min(other.bytes.start)..self.bytes.end.max(other.bytes.end),
+            thread: if self.thread == other.thread { self.thread } else { UNKNOWN_THREAD },
+            answered: Instant::now().into(),
+        }
+    }
+}
+
+impl Drop for PageRead {
+    fn drop(&mut self) {
+        self.record.answered.get_or_init(Instant::now);
     }
 }
 
 impl Drop for PageWrite {
     fn drop(&mut self) {
-        let mut ranges = locked(&self.all.ranges);
-        let index = ranges.iter().position(|range| *range == self.range).expect("it was noted at its beginning");
-        ranges.swap_remove(index);
+        let writes = &mut locked(&self.all.state).writes;
+        let at = writes.iter().position(|range| *range == self.range).expect("a write is listed until it ends");
+        writes.swap_remove(at);
         self.all.ended.notify_all();
     }
 }
 
-fn overlap(ranges: &[Range<u64>], bytes: &Range<u64>) -> bool {
-    ranges.iter().any(|range| range.start < bytes.end && bytes.start < range.end)
+fn overlap(one: &Range<u64>, other: &Range<u64>) -> bool {
+    one.start < other.end && other.start < one.end
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Aim: a read of a write's page by another thread either waits for the write, or makes it count as overtaken.
+    /// Aim: a read of a write's page by another thread either waits for the write, or makes it count as overtaken, however many follow.
     #[test]
     fn no_read_passes_a_write_unnoticed() {
         let all = Arc::new(PageWrites::default());
-        for (page, reader, expected) in [(0..4096, 2, true), (0..4096, 1, false), (4096..8192, 2, false)] {
-            assert!(!all.begin_read(&page, reader));
-            assert_eq!(all.begin(40..80, Some(1)).is_overtaken, expected);
+        for further in [0, 3 * READS_MAX] {
+            for (page, reader, expected) in [(0..4096, 2, true), (0..4096, 1, false), (4096..8192, 2, false)] {
+                assert!(!all.begin_read(&page, reader).must_wait);
+                (0..further).for_each(|_| drop(all.begin_read(&(8192..12288), 1)));
+                assert_eq!(all.begin(40, b"new", Some(1)).overtaken.is_some(), expected);
+            }
         }
-        let write = all.begin(40..80, Some(1));
-        assert!(all.begin_read(&(0..4096), 2) && !write.is_overtaken);
+        let write = all.begin(40, b"new", Some(1));
+        assert!(all.begin_read(&(0..4096), 2).must_wait && write.overtaken.is_none());
+    }
+
+    /// Aim: a mapping doesn't undo an overtaken write, but can overwrite it once that has ended.
+    #[test]
+    fn mappings_keep_an_overtaken_write() {
+        let all = Arc::new(PageWrites::default());
+        all.begin_read(&(0..8), 2);
+        let write = all.begin(3, b"new", Some(1));
+        assert_eq!([0, 4, 8].map(|offset| all.complete(offset, b"....")).concat(), b"...new......");
+        drop(write);
+        assert_eq!(*all.complete(0, b"...."), *b"....");
     }
 }

@@ -18,6 +18,7 @@ struct Status {
     /// It sleeps so that a signal would wake it, or has ended.
     is_idle: bool,
     is_running: bool,
+    is_blocked: bool,
     /// How often it has gone to sleep.
     sleeps: u64,
     /// Signals that it neither blocks nor ignores.
@@ -37,6 +38,7 @@ impl Status {
             is_main: field("Pid")? == field("Tgid")?,
             is_idle: field("State")?.starts_with(['S', 'Z']),
             is_running: field("State")?.starts_with('R'),
+            is_blocked: field("State")?.starts_with('D'),
             sleeps: field("voluntary_ctxt_switches")?.parse().ok()?,
             accepted: !(mask("SigBlk")? | mask("SigIgn")?),
             pending: mask("SigPnd")?,
@@ -62,6 +64,16 @@ pub fn is_killed(thread: u32) -> bool {
 /// Whether a thread runs or is ready to. `None`: it can't be seen.
 pub fn is_running(thread: u32) -> Option<bool> {
     Status::of(thread).map(|status| status.is_running)
+}
+
+/// Whether a thread sleeps uninterruptibly, as it does for a locked page. `None`: it can't be seen.
+pub fn is_blocked(thread: u32) -> Option<bool> {
+    Status::of(thread).map(|status| status.is_blocked)
+}
+
+/// The number that `/proc` has for the calling thread.
+pub fn own_thread() -> Option<u32> {
+    std::fs::read_link("/proc/thread-self").ok()?.file_name()?.to_str()?.parse().ok()
 }
 
 /// Whether a signal that ends dfuse itself is pending.
