@@ -7,7 +7,7 @@ use crate::harness::{kill, tree};
 use crate::snap_directory::succeeds;
 use daos_launcher::waiting::Waiting;
 use daos_launcher::{Cluster, Directory, Service, Signal, signal};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 const ENGINES: usize = 3;
@@ -82,7 +82,12 @@ fn restart(cluster: &Cluster, round: usize) {
     kill(old);
     cluster.wait_for("its successor", || cluster.engine(index).is_some_and(|new| new != old));
     cluster.wait_until_joined();
-    cluster.wait_for("a whole pool", || cluster.tool("dmg", &["system", "health"]).status.success());
+    // The third kill of an engine within an hour is a warning.
+    let is_expected = |condition: &Value| condition["kind"] == "crash" || condition["severity"] == "notice";
+    cluster.wait_for("a whole pool", || {
+        let health = cluster.ask(&["system", "health"]).unwrap_or_default();
+        health["conditions"].as_array().is_some_and(|conditions| conditions.iter().all(is_expected))
+    });
 }
 
 /// Aim: the contract holds under leases, while the agent and an engine restart.
