@@ -237,7 +237,10 @@ fn a_late_batch_spares_the_files_of_others() {
             .try_for_each(|name| fs::write(theirs.join(name), "theirs"))
             .expect("files");
         drop(stopped);
-        for outcome in [file.lock(), close(file), File::open(&ours).and_then(|directory| directory.sync_all())] {
+        let locked = file.lock();
+        assert_eq!(file.metadata().err().and_then(|error| error.raw_os_error()), Some(libc::ESTALE));
+        let sync_directory = || File::open(&ours)?.sync_all();
+        for outcome in [locked, file.write_all(b"more"), file.sync_all(), close(file), sync_directory()] {
             assert_eq!(outcome.map_err(|error| error.raw_os_error()), Err(Some(libc::EIO)));
         }
         let contents =
