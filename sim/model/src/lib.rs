@@ -5,6 +5,8 @@
 #![cfg(test)]
 
 mod check;
+mod column_updates;
 mod commit;
 mod promotion;
+mod wal_data;
 mod write_back;
