@@ -1,7 +1,7 @@
 //! What administrators do with a system beside its pools: logs, metrics, self-healing, replaced storage, the end of it.
 
 use crate::engines::Engines;
-use crate::harness::{text, tree};
+use crate::harness::{System, metrics_numbers, text, tree};
 use crate::moves::{check, query, settled, write};
 use daos_compat_tests::waiting::Waiting;
 use std::collections::BTreeSet;
@@ -174,4 +174,16 @@ fn lost_storage_is_replaced() {
     system.said("dmg", &["system", "stop", "--ranks", &other]);
     check(&system, "safe", "before", 1);
     check(&system, "safe", "meanwhile", 2);
+}
+
+/// Aim: a pool's space is in the metrics as soon as the pool exists.
+#[test]
+fn metrics_have_the_space_of_a_new_pool() {
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let number = metrics_numbers(&system).remove(0);
+    system.said("dmg", &["pool", "destroy", "dev", "--recursive"]);
+    system.said("dmg", &["pool", "create", "new", "--scm-size", "32MiB"]);
+    let metrics = system.said("daos_metrics", &["-C", "-S", &number]);
+    let sizes = Vec::from_iter(metrics.lines().filter(|line| line.contains("/vos_space/scm_")));
+    assert!(!sizes.is_empty() && sizes.iter().all(|line| !line.ends_with(",0")), "{sizes:?}");
 }

@@ -169,7 +169,9 @@ async fn open_store(
     let store = target.media.open_store(pool, path, blob_bytes, growth).await?;
     let stamp = store.vos.newest_epoch()?;
     admit_epoch(target, stamp)?;
-    let shard = PoolShard::open(pool, traffic(target, pool), store);
+    let traffic = traffic(target, pool);
+    traffic.set_space(&store.vos.space());
+    let shard = PoolShard::open(pool, traffic, store);
     shard.availability.watermark.set(Watermark { opened: Uuid::new_v4().as_u64_pair().0, stamp, whole_until: 0 });
     Ok(shard)
 }
