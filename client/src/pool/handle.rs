@@ -240,10 +240,18 @@ impl Pool {
 
     /// Looks whether there is a newer map: not often, and not for long.
     pub(crate) async fn look_for_map(&self, context: &Rc<Context>) {
-        let began = context.runtime().now();
-        if self.looked_until.read().is_some_and(|until| began < until) {
-            return;
+        if self.is_look_due(context) {
+            self.look_for_map_now(context).await;
         }
+    }
+
+    pub(crate) fn is_look_due(&self, context: &Context) -> bool {
+        self.looked_until.read().is_none_or(|until| context.runtime().now() >= until)
+    }
+
+    /// As [`Pool::look_for_map`], however recent the last look was.
+    pub(crate) async fn look_for_map_now(&self, context: &Rc<Context>) {
+        let began = context.runtime().now();
         *self.looked_until.write() = Some(began + LOOK_TIMEOUT);
         let fetching = self.refresh_map(context, self.map_version());
         // With several silent ranks of the service, no look would last until it has asked where that is now.

@@ -32,9 +32,11 @@ impl Pool {
         if matches!(error.code(), Der::UNREACH | Der::TIMEDOUT) {
             context.look_for_moves();
         }
-        if is_passing(error.code()) {
-            self.look_for_map(context).await;
+        if is_passing(error.code()) && (self.is_look_due(context) || retry.needs_last_look()) {
+            self.look_for_map_now(context).await;
+            retry.note_look();
         }
+        retry.note_map(self.map_version());
         retry.after(context, error).await
     }
 }

@@ -22,6 +22,10 @@ pub(crate) struct Retry {
     /// fabric's.
     paused: Duration,
     unreachable: Option<Box<(Instant, Duration)>>,
+    /// Of the pool map by which it was unreachable.
+    map_version: u32,
+    /// It has asked for a newer one in the second half of the time for which a rank may be unreachable.
+    has_looked_late: bool,
     /// A rank may be unreachable for all of `limit`.
     is_patient: bool,
     pause_ms: u16,
@@ -40,6 +44,8 @@ impl Retry {
             limit,
             paused,
             unreachable: None,
+            map_version: 0,
+            has_looked_late: false,
             is_patient: false,
             pause_ms: FIRST_PAUSE_MS,
             absence: context.endpoint().absence(),
@@ -88,6 +94,33 @@ impl Retry {
     /// Whether its waiter has given it up.
     pub(crate) fn is_given_up(&self) -> bool {
         self.waiter.is_some() && self.is_over()
+    }
+
+    /// Notes the pool map of the next attempt. A new one may name other ranks, which get their own time.
+    pub(crate) fn note_map(&mut self, version: u32) {
+        if std::mem::replace(&mut self.map_version, version) != version {
+            self.unreachable = None;
+            self.has_looked_late = false;
+        }
+    }
+
+    /// Notes that the operation has asked for a newer pool map.
+    pub(crate) fn note_look(&mut self) {
+        self.has_looked_late = self.unreachable_for() >= self.unreachable_limit() / 2;
+    }
+
+    /// Whether it is about to give up on unreachable ranks without a recent look for a newer map. They may have left the pool long ago,
+    /// and the looks of other operations may have met an election.
+    pub(crate) fn needs_last_look(&self) -> bool {
+        !self.has_looked_late && self.unreachable_for() >= self.unreachable_limit() && !self.is_over()
+    }
+
+    fn unreachable_for(&self) -> Duration {
+        self.unreachable.as_deref().map_or(Duration::ZERO, |(since, paused)| since.elapsed().max(self.paused - *paused))
+    }
+
+    fn unreachable_limit(&self) -> Duration {
+        if self.is_patient { self.limit } else { UNREACHABLE_LIMIT }
     }
 
     /// Waits before another attempt, or gives the error back because there must be none.
@@ -149,8 +182,8 @@ impl Retry {
             self.unreachable = None;
             return true;
         }
-        let (since, paused) = **self.unreachable.get_or_insert_with(|| Box::new((Instant::now(), self.paused)));
-        since.elapsed().max(self.paused - paused) < if self.is_patient { self.limit } else { UNREACHABLE_LIMIT }
+        self.unreachable.get_or_insert_with(|| Box::new((Instant::now(), self.paused)));
+        self.unreachable_for() < self.unreachable_limit()
     }
 }
 

@@ -3,10 +3,13 @@
 use crate::Scene;
 use crate::writing::content;
 use daos_client::{UserMemory, View};
+use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Der, Iod, IodKind, Recx, Result};
 use daos_datapath::storage::directory::Storage;
 use daos_sim::client::Client;
+use futures_util::future::{join, join_all, try_join_all};
 use std::os::unix::fs::FileExt;
+use std::time::Duration;
 
 /// Bytes of a read by RMA.
 const LARGE: u64 = 64 << 10;
@@ -55,11 +58,47 @@ fn damaged_replicas_are_passed_over() {
         for (count, nr) in [(1, 10), (1, LARGE), (2, 10), (2, LARGE)] {
             damage(count);
             read(&scene.client, nr).await.unwrap();
-            scene.world.sleep(std::time::Duration::from_secs(1)).await;
+            scene.world.sleep(Duration::from_secs(1)).await;
         }
         damage(3);
         for nr in [10, LARGE] {
             assert_eq!(read(&scene.client, nr).await.unwrap_err().code(), Der::CSUM);
         }
+    });
+}
+
+/// Aim: a reader whose pool map names only retired ranks goes on with the new map, even if that comes when it is about to give up.
+#[test]
+fn a_late_pool_map_is_tried() {
+    const RANKS: u32 = 5;
+    Scene::play(RANKS, 3, "RP_2G1", async |scene| {
+        let world = &scene.world;
+        scene.put(0, 0, 10).await.unwrap();
+        let mut clients = Vec::new();
+        for number in 1..=6 {
+            clients.push((number, Client::connect(world, "tank", number, ["RP_2G1"; 2]).await.unwrap()));
+        }
+        let retired = Vec::from_iter(scene.client.object.layout().unwrap().shards.iter().map(|place| place.rank.0));
+        for (count, &rank) in (1..).zip(&retired) {
+            assert!(world.want("tank", rank, Wanted::Drained).await);
+            scene.until(2 * count, ComponentState::DownOut).await;
+            scene.pass_s(20).await;
+            world.keep_down(rank, true);
+            world.kill(rank);
+        }
+        for rank in (0..RANKS).filter(|rank| !retired.contains(rank)) {
+            clients.iter().for_each(|(number, _)| world.cut_client(*number, rank));
+        }
+        let reads = clients.iter().map(async |(number, client)| {
+            world.sleep(*number * Duration::from_millis(400)).await;
+            // Only one of several reads asks for the map at first, so the others reach their limit sooner.
+            let at_once = if *number < 4 { 1 } else { 3 };
+            try_join_all((0..at_once).map(|_| read(client, 10))).await.map(drop).map_err(|error| error.code())
+        });
+        let heal = async {
+            world.sleep(Duration::from_secs(6)).await;
+            world.heal();
+        };
+        assert_eq!(join(join_all(reads), heal).await.0, [Ok(()); 6]);
     });
 }
