@@ -113,6 +113,23 @@ def evicted_pages():
     repeat(own, others)
 
 
+def answered_writes():
+    """A store through a mapping stays, if it follows a write that the mapping has shown but that has yet to return."""
+    file = os.open(sys.argv[2], os.O_RDWR | os.O_TMPFILE)
+    for offset in range(0, 50 * mmap.PAGESIZE, mmap.PAGESIZE):
+        os.ftruncate(file, offset + mmap.PAGESIZE)
+        with mmap.mmap(file, mmap.PAGESIZE, offset=offset) as page:
+            assert page[0] == 0
+            writer = threading.Thread(target=os.pwrite, args=(file, b"?", offset))
+            writer.start()
+            while page[0] == 0:
+                time.sleep(0)
+            page[:1] = b"!"
+            writer.join()
+            page.flush()
+            assert page[:1] == b"!", offset
+
+
 def long_writes():
     """The same while the kernel sends a write in several requests."""
     here, _, reader = open_all("long", 0)
@@ -131,3 +148,4 @@ appends()
 sizes(0)
 sizes(os.O_APPEND)
 evicted_pages()
+answered_writes()

@@ -255,7 +255,6 @@ impl Data {
         // Not in a spare thread, which those reads may need.
         in_thread_or_here(move || {
             overtaken::drop_pages(&kernel, &request.handle.inode, &write);
-            drop(write);
             request.answer_write(written, bytes, reply);
         });
     }

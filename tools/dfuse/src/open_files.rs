@@ -82,11 +82,11 @@ pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
 pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i32, reply: ReplyWrite) {
     let path = io.path;
     let handle = &io.handle;
+    let bytes = io.offset..io.offset + data.len() as u64;
     // A page of a mapping is written back at its place, and its writer may be waiting in msync.
     let is_of_mapping = how.contains(WriteFlags::FUSE_WRITE_CACHE);
     let writer = (!is_of_mapping).then_some(io.thread);
-    let page_write = (path == Path::Buffered).then(|| handle.inode.page_writes.begin(io.offset, data, writer));
-    let data = &*if is_of_mapping { handle.inode.page_writes.complete(io.offset, data) } else { data.into() };
+    let page_write = (path == Path::Buffered).then(|| handle.inode.page_writes.begin(bytes, writer));
     let flags = if is_of_mapping { libc::O_DSYNC } else { flags };
     if !is_of_mapping {
         handle.inode.truncations.note_write();

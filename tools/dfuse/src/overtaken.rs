@@ -33,8 +33,14 @@ pub fn drop_pages(kernel: &Kernel, inode: &Arc<Inode>, write: &Overtaken) {
         let dropper = dropper.clone();
         let bytes = write.bytes.start..=write.bytes.end - 1;
         move || {
+            // If the write is answered first, whoever checks the pages either waits for this drop or makes its own.
+            let dropping = inode.dropping.try_lock().ok();
+            if dropping.is_none() {
+                inode.known().pages.outdate();
+            }
             dropper.get_or_init(signals::own_thread);
             kernel.drop_range(&inode, bytes);
+            drop(dropping);
             let _ = tell_end.send(());
         }
     });

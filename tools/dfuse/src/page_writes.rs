@@ -6,10 +6,9 @@
 //! The read may even reach dfuse before the write does. Then the write's pages are dropped before it is answered ([`crate::overtaken`]).
 
 use crate::sync::locked;
-use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Instant;
 
 /// Older reads are remembered as one that covers them all.
@@ -29,7 +28,6 @@ struct State {
     writes: Vec<Range<u64>>,
     /// Newest first, since the last request of a write call began; the kernel makes those one after another.
     reads: VecDeque<Arc<RecentRead>>,
-    overtaken: Weak<Overtaken>,
 }
 
 /// What is remembered of a read of pages.
@@ -39,10 +37,9 @@ pub struct RecentRead {
     pub answered: OnceLock<Instant>,
 }
 
-/// A write whose pages may have been filled again without its bytes. It is dropped before the write's answer.
+/// A write whose pages may have been filled again without its bytes.
 pub struct Overtaken {
     pub bytes: Range<u64>,
-    data: Vec<u8>,
     pub by: Vec<Arc<RecentRead>>,
 }
 
@@ -57,13 +54,12 @@ pub struct PageRead {
 pub struct PageWrite {
     all: Arc<PageWrites>,
     range: Range<u64>,
-    pub overtaken: Option<Arc<Overtaken>>,
+    pub overtaken: Option<Overtaken>,
 }
 
 impl PageWrites {
     /// `writer` is the thread of a write call; `None` for the pages of a mapping, which aren't dropped while they are written.
-    pub fn begin(self: &Arc<Self>, offset: u64, data: &[u8], writer: Option<u32>) -> PageWrite {
-        let range = offset..offset + data.len() as u64;
+    pub fn begin(self: &Arc<Self>, range: Range<u64>, writer: Option<u32>) -> PageWrite {
         let mut state = locked(&self.state);
         state.writes.push(range.clone());
         let overtaken = writer.and_then(|writer| {
@@ -71,24 +67,9 @@ impl PageWrites {
                 (read.thread != writer || writer == UNKNOWN_THREAD) && overlap(&range, &read.bytes)
             };
             let by = Vec::from_iter(std::mem::take(&mut state.reads).into_iter().filter(may_have_passed));
-            let overtaken =
-                (!by.is_empty()).then(|| Arc::new(Overtaken { bytes: range.clone(), data: data.to_vec(), by }))?;
-            state.overtaken = Arc::downgrade(&overtaken);
-            Some(overtaken)
+            (!by.is_empty()).then(|| Overtaken { bytes: range.clone(), by })
         });
         PageWrite { all: self.clone(), range, overtaken }
-    }
-
-    /// The pages of a mapping, with the bytes of an overtaken write that they may lack.
-    pub fn complete<'a>(&self, offset: u64, pages: &'a [u8]) -> Cow<'a, [u8]> {
-        let range = offset..offset + pages.len() as u64;
-        let mut pages = Cow::from(pages);
-        if let Some(write) = locked(&self.state).overtaken.upgrade().filter(|write| overlap(&write.bytes, &range)) {
-            let common = range.start.max(write.bytes.start)..range.end.min(write.bytes.end);
-            let from = |start: u64| (common.start - start) as usize..(common.end - start) as usize;
-            pages.to_mut()[from(offset)].copy_from_slice(&write.data[from(write.bytes.start)]);
-        }
-        pages
     }
 
     /// Notes a thread's read of pages.
@@ -172,21 +153,10 @@ mod tests {
             for (page, reader, expected) in [(0..4096, 2, true), (0..4096, 1, false), (4096..8192, 2, false)] {
                 assert!(!all.begin_read(&page, reader).must_wait);
                 (0..further).for_each(|_| drop(all.begin_read(&(8192..12288), 1)));
-                assert_eq!(all.begin(40, b"new", Some(1)).overtaken.is_some(), expected);
+                assert_eq!(all.begin(40..80, Some(1)).overtaken.is_some(), expected);
             }
         }
-        let write = all.begin(40, b"new", Some(1));
+        let write = all.begin(40..80, Some(1));
         assert!(all.begin_read(&(0..4096), 2).must_wait && write.overtaken.is_none());
-    }
-
-    /// Aim: a mapping doesn't undo an overtaken write, but can overwrite it once that has ended.
-    #[test]
-    fn mappings_keep_an_overtaken_write() {
-        let all = Arc::new(PageWrites::default());
-        all.begin_read(&(0..8), 2);
-        let write = all.begin(3, b"new", Some(1));
-        assert_eq!([0, 4, 8].map(|offset| all.complete(offset, b"....")).concat(), b"...new......");
-        drop(write);
-        assert_eq!(*all.complete(0, b"...."), *b"....");
     }
 }
