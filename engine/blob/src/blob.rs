@@ -149,6 +149,11 @@ impl Blob {
         self.inner.shared.health.damaged();
     }
 
+    /// Whether a read of its device has ever failed for good.
+    pub fn has_read_errors(&self) -> bool {
+        self.inner.shared.health.errors().reads > 0
+    }
+
     /// Whether its device takes discards.
     pub fn can_discard(&self) -> bool {
         self.inner.shared.discards.load(Ordering::Relaxed)

@@ -412,6 +412,20 @@ fn unreadable_sectors() {
     });
 }
 
+/// Aim: an unreadable sector that lies between the pieces of a fetch doesn't fail it, and only the first fetch waits for it.
+#[test]
+fn unreadable_sector_in_a_gap() {
+    Scene::play_in(on_devices, 0, "S1", async |scene| {
+        let mut data = scene.stored(1, Some(0), 4 * CHUNK).await;
+        scene.break_block(&data).await;
+        let patch = scene.stored(2, Some(CHUNK - 4096), 4096).await;
+        data.bytes[CHUNK - 4096..CHUNK].copy_from_slice(&patch.bytes);
+        scene.compare(View::Newest, &data).await.unwrap();
+        let (again, timeout) = (pin!(scene.compare(View::Newest, &data)), pin!(scene.world.sleep(SECOND)));
+        assert!(matches!(select(again, timeout).await, Either::Left((Ok(()), _))));
+    });
+}
+
 /// A planned move keeps the only copy of a sector that can't be read, and doesn't hold up the rebuild of another rank for that. It goes on
 /// when the sector is readable again. `preview` does to a map what `order` does to the pool.
 fn move_an_unreadable_sector(preview: impl Fn(&mut PoolMap), order: impl AsyncFn(&Scene)) {

@@ -8,6 +8,7 @@ use super::session::{Scope, Session};
 use super::summary;
 use crate::io::read::{Source, is_bad_copy};
 use crate::io::reply::{decode, fail, reply};
+use crate::io::strided::Gaps;
 use crate::io::transfer::{Remote, Step};
 use crate::io::validate::{check_iods, check_key, check_regions, regions};
 use crate::io::{strided, transfer};
@@ -430,8 +431,15 @@ impl Found<'_> {
             }
             Ok(())
         };
-        let windows = strided::windows(order.iter().map(|(stored, ..)| stored.clone()));
-        transfer::run(windows.into_iter().map(|window| read(window).boxed_local())).await?;
+        let windows = |gaps| strided::windows(order.iter().map(|(stored, ..)| stored.clone()), gaps);
+        let read_all = |gaps| transfer::run(windows(gaps).into_iter().map(|window| read(window).boxed_local()));
+        let gaps = Gaps::on(store.blob.as_ref());
+        match read_all(gaps).await {
+            Err(error) if error.code() == Der::IO && windows(gaps) != windows(Gaps::Skipped) => {
+                read_all(Gaps::Skipped).await?;
+            }
+            outcome => outcome?,
+        }
         Ok(data.into_inner())
     }
 

@@ -292,14 +292,29 @@ fn blob_ranges(sources: &Fetch) -> Vec<Range<u64>> {
     let places = fetched.places.iter().copied().chain(fetched.checks.chunks.iter().map(|chunk| chunk.stored));
     let range =
         |place| if let Place::Blob { offset, len } = place { Some(offset..offset.saturating_add(len)) } else { None };
-    let mut ranges = Vec::from_iter(places.filter_map(range));
+    join_neighbours(places.filter_map(range).collect())
+}
+
+/// Joins ranges that have no whole block between them: that may be unreadable, and no repair rewrites dead space.
+fn join_neighbours(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, range| {
-        let touches = next.start <= range.end.saturating_add(Tier::Blob.unit());
+        let touches = next.start < range.end.saturating_add(Tier::Blob.unit());
         if touches {
             range.end = range.end.max(next.end);
         }
         touches
     });
     ranges
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: a rewrite reads the padding between two extents, but no block that it doesn't need.
+    #[test]
+    fn dead_blocks_are_not_read() {
+        assert_eq!(join_neighbours(vec![12288..16384, 0..1, 4096..8192]), [0..8192, 12288..16384]);
+    }
 }
