@@ -73,6 +73,8 @@ pub enum Bug {
     OneColumnAsked,
     /// Parity is rebuilt from the changes that the first data shard knows.
     OneColumnRebuilt,
+    /// A zone that is split off forgets the writes to its keys.
+    ZoneBoundTooLow,
     /// A head that has moved still takes writes.
     MovedHeadWritten,
     /// The move of a head misses what is written to it meanwhile.
@@ -151,7 +153,7 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 69] = [
+    pub const ALL: [Bug; 70] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -184,6 +186,7 @@ impl Bug {
         Bug::NewArrayUnannounced,
         Bug::OneColumnAsked,
         Bug::OneColumnRebuilt,
+        Bug::ZoneBoundTooLow,
         Bug::MovedHeadWritten,
         Bug::MoveNotValidated,
         Bug::EndNotChecked,

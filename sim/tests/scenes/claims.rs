@@ -75,7 +75,7 @@ fn removed_shards(scene: &Scene) -> usize {
     let stores = (0..RANKS).filter_map(|rank| scene.world.store("tank", rank));
     let of_store = |store: daos_vos::VosPool| {
         let removed = |cont| {
-            store.container(cont, false).and_then(|it| it.removed_files(None, 1000)).expect("a list").files.len()
+            store.container(cont, false).and_then(|it| it.removed_files(0, None, 1000)).expect("a list").files.len()
         };
         store.containers().expect("a list").into_iter().map(removed).sum::<usize>()
     };

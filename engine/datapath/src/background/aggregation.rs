@@ -60,7 +60,7 @@ pub async fn run(target: Weak<Target>, gap: Duration) {
             let (age, pace) =
                 if is_tight(&space) { (gap.min(TIGHT_GAP), Pace::Urgent) } else { (gap, Pace::Background) };
             let wanted = strong.clock.now().saturating_sub(age);
-            // A pass looks at all keys of the objects that were written to since the last one.
+            // Fewer passes look less often at keys that are written all the time.
             let wanted = wanted - wanted % (age / PASSES_PER_GAP).max(1);
             let pass = aggregate_shard(&strong, Rc::downgrade(&shard), wanted, pace, &|| false);
             LogScope::task("aggregation", shard.pool).over(pass).await;

@@ -1,6 +1,6 @@
 //! The review before an aggregation pass: keeps the removed files that mounts claim, and releases the others (`daos_wire::claims`).
 //!
-//! Cost: nothing unless files were removed or are kept. Then a look at each file's record, and an RPC for each batch of removed ones.
+//! Cost: nothing unless files were removed or are kept. Then a look at the files that have changed, and an RPC for each batch of removed ones.
 
 use crate::shard::epochs::History;
 use crate::shard::pool_shard::PoolShard;
@@ -75,15 +75,16 @@ impl Review<'_> {
     /// The next batch of such shards, and where the scan goes on once they are dealt with.
     async fn scan(&self, bound: Epoch) -> Result<(Vec<UnitOid>, Option<Scan>)> {
         let removals = &self.history.removals;
-        let Scan { bound, mut after } = removals.scan.get().unwrap_or_else(|| {
-            removals.unreviewed_from.set(Epoch::MAX);
-            Scan { bound, after: None }
+        let Scan { since, bound, mut after } = removals.scan.get().unwrap_or_else(|| Scan {
+            since: removals.unreviewed_from.replace(Epoch::MAX).saturating_sub(1),
+            bound,
+            after: None,
         });
-        removals.scan.set(Some(Scan { bound, after }));
+        removals.scan.set(Some(Scan { since, bound, after }));
         let aggregated_to = self.vos.conflicts().aggregated_to()?;
         let mut new = Vec::new();
         for _ in 0..STEP_SLICES {
-            let found = self.vos.removed_files(after, SLICE_OBJECTS)?;
+            let found = self.vos.removed_files(since, after, SLICE_OBJECTS)?;
             for RemovedFile { oid, removed_at, retention } in found.files {
                 if retention == Retention::Released {
                     self.history.note_release();
@@ -101,7 +102,7 @@ impl Review<'_> {
             }
             self.target.yield_turn().await;
         }
-        Ok((new, after.is_some().then_some(Scan { bound, after })))
+        Ok((new, after.is_some().then_some(Scan { since, bound, after })))
     }
 
     async fn keep(&self, shards: Vec<UnitOid>) -> Result<()> {

@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 /// Writers that wait for space ask about the kept ones at most so often.
 const KEPT_INTERVAL: Epoch = 100_000_000 * UNITS_PER_NS;
 
-/// A scan for the files that were removed up to an epoch.
+/// A scan for the files that were removed after `since`, and up to `bound`.
 #[derive(Clone, Copy)]
 pub(crate) struct Scan {
+    pub(crate) since: Epoch,
     pub(crate) bound: Epoch,
     pub(crate) after: Option<UnitOid>,
 }

@@ -5,6 +5,7 @@
 use super::container::VosCont;
 use crate::index::btree::Probe;
 use crate::index::object::{Object, is_file, object_key};
+use crate::index::zone_map::Wanted;
 use crate::media::version::Hlc;
 use crate::types::{Format, Retention};
 use daos_common::{Epoch, Result, UnitOid};
@@ -36,15 +37,16 @@ impl VosCont {
         self.cont.oldest_removal.replace(Hlc::MAX).0
     }
 
-    /// The removed files among the next `limit` objects.
+    /// The removed files among the next `limit` objects. Those removed up to `since` may be left out.
     ///
     /// # Errors
     /// `DF_INVAL`.
-    pub fn removed_files(&self, after: Option<UnitOid>, limit: usize) -> Result<RemovedFiles> {
+    pub fn removed_files(&self, since: Epoch, after: Option<UnitOid>, limit: usize) -> Result<RemovedFiles> {
         self.inner.read(&self.cont, |mem| {
             let start = after.map_or(Bound::Unbounded, |oid| Bound::Excluded(Probe::exact(object_key(oid))));
             let mut found = RemovedFiles::default();
-            for (count, entry) in (1..=limit).zip(self.cont.objects(mem)?.iter_from(mem, start)?) {
+            for (count, entry) in (1..=limit).zip(self.cont.changed_objects(mem, Wanted { start, since: Hlc(since) })?)
+            {
                 let entry = entry?;
                 found.next = (count == limit).then_some(entry.oid);
                 if !is_file(entry.oid) {

@@ -395,7 +395,7 @@ fn touch_objects(change: &mut Tx<'_>, cont: &ContState, writes: &[TxWrite], epoc
     for write in writes {
         let (TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. }) = write else { continue };
         let mut object = cont.ensure_object(change, *oid)?;
-        times::note_resync(change, &mut object, epoch)?;
+        times::note_resync(change, cont, &mut object, epoch)?;
         object.store(change)?;
     }
     Ok(())

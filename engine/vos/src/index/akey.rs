@@ -11,7 +11,7 @@
 
 use super::btree::Tree;
 use super::data::Value;
-use super::evtree::Array;
+use super::evtree::{ALL_RECORDS, Array};
 use super::history::History;
 use super::key_record::Head;
 use crate::media::bytes::Mem;
@@ -106,6 +106,16 @@ impl Akey {
             Values::None => Ok(None),
             Values::Single(history) => Ok(history.oldest(mem, since)?.map(|oldest| oldest.version.epoch)),
             Values::Array(array) => array.oldest_epoch(mem, since),
+        }
+    }
+
+    /// The epoch of its newest version or punch.
+    pub(crate) fn newest_epoch(&self, mem: &impl Mem) -> Result<Hlc> {
+        let punched = self.punches.newest_epoch(mem, Hlc::MAX)?;
+        match &self.values {
+            Values::None => Ok(punched),
+            Values::Single(history) => Ok(history.newest_epoch(mem, Hlc::MAX)?.max(punched)),
+            Values::Array(array) => array.newest_epoch(mem, ALL_RECORDS, punched, Hlc::MAX),
         }
     }
 

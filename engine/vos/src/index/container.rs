@@ -10,9 +10,11 @@
 //! All functions fail with `DF_INVAL` on damage, and changes with `NOSPACE`.
 
 use super::btree::{Entry, Spot, Tree, Words};
+use super::change_index::ChangeIndex;
 use super::meter::Meter;
 use super::object::{Object, ObjectEntry, object_key, object_of};
 use super::root::UuidEntry;
+use super::zone_map::Wanted;
 use crate::media::address::Addr;
 use crate::media::arena::Arena;
 use crate::media::bytes::Mem;
@@ -169,6 +171,7 @@ pub(crate) struct ContState {
     pub(crate) resend_spots: RefCell<FxHashMap<(u64, u32), Spot>>,
     pub(crate) dtx_index: RefCell<DtxIndex>,
     pub(crate) meter: Meter,
+    pub(crate) changes: ChangeIndex,
     /// Its groups that have lost data, for aggregation.
     pub(crate) lost: RefCell<Option<Rc<LostGroups>>>,
     /// Akeys in which aggregation has met damaged data.
@@ -194,6 +197,7 @@ impl ContState {
             resend_spots: RefCell::default(),
             dtx_index: RefCell::default(),
             meter: Meter::default(),
+            changes: ChangeIndex::new(Container::read(&state.arena, record).ok().map(|stored| stored.objects)),
             lost: RefCell::default(),
             suspects: RefCell::default(),
             recent: Cell::default(),
@@ -214,6 +218,15 @@ impl ContState {
 
     pub(crate) fn objects(&self, mem: &impl Mem) -> Result<Tree<ObjectEntry>> {
         Ok(Container::read(mem, self.record)?.objects)
+    }
+
+    /// The objects that have changed, and some of their neighbours.
+    pub(crate) fn changed_objects<'m, M: Mem>(
+        &'m self,
+        mem: &'m M,
+        wanted: Wanted<'_>,
+    ) -> Result<impl Iterator<Item = Result<ObjectEntry>> + use<'m, M>> {
+        self.changes.objects(mem, self.objects(mem)?, wanted)
     }
 
     #[inline]
@@ -266,11 +279,19 @@ impl ContState {
         if container.objects != before {
             container.store(tx)?;
         }
+        self.changes.note_new_object(tx, &container.objects, oid);
         if self.meter.is_on() {
             tx.tally().add_object();
             tx.charge(self.meter.account(oid, None));
         }
         Ok(entry)
+    }
+
+    /// As [`Container::remove_object`], and charges that to the container.
+    pub(crate) fn remove_object(&self, tx: &mut Tx<'_>, object: &Object) -> Result<()> {
+        Container::read(tx, self.record)?.remove_object(tx, object)?;
+        tx.charge(self.meter.account(object.oid, None));
+        self.changes.note_removed_object(tx, &self.objects(tx)?, object)
     }
 
     /// Notes that versions up to an epoch may be dropped.

@@ -23,9 +23,12 @@ use crate::media::arena::format::UNIT;
 use crate::media::bytes::Mem;
 use crate::media::record::{self, RECORD_BYTES};
 use crate::media::tx::Tx;
-use crate::media::version::View;
+use crate::media::version::{Hlc, View};
 use daos_common::Result;
 use daos_common::ids::KeyOrder;
+
+/// Akeys that [`Dkey::newest_epoch`] looks at.
+const AKEYS_MAX: usize = 32;
 
 /// A dkey as it was read. After a change it has to be [stored](Dkey::store).
 #[derive(Clone, Copy, Debug)]
@@ -109,6 +112,16 @@ impl Dkey {
             return Ok(view.contains(packed::version(self.stored)));
         }
         self.akeys.any(mem, |akey| self.akey(mem, akey)?.exists(mem, view))
+    }
+
+    /// The epoch of the newest version or punch in it; `None` if it is empty, or has too many akeys for a quick answer.
+    pub(crate) fn newest_epoch(&self, mem: &impl Mem) -> Result<Option<Hlc>> {
+        let (mut newest, mut akeys) = (self.punches.newest_epoch(mem, Hlc::MAX)?, 0);
+        let has_too_many = self.akeys.any(mem, |akey| {
+            (newest, akeys) = (newest.max(self.akey(mem, akey)?.newest_epoch(mem)?), akeys + 1);
+            Ok(akeys > AKEYS_MAX)
+        })?;
+        Ok((!has_too_many && newest > Hlc::MIN).then_some(newest))
     }
 
     /// Reads one of its akeys.

@@ -92,6 +92,11 @@ impl Lookup {
     pub(super) fn levels(&self) -> usize {
         self.cursor.levels()
     }
+
+    /// The words that the key gets in the tree, if it was absent.
+    pub(super) fn inserted_as(&self) -> Option<Words> {
+        self.found.is_none().then_some(self.words)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

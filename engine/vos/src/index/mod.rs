@@ -2,6 +2,7 @@
 
 pub(crate) mod akey;
 pub(crate) mod btree;
+pub(crate) mod change_index;
 pub(crate) mod checksums;
 pub(crate) mod chunks;
 pub(crate) mod container;
@@ -20,3 +21,4 @@ pub(crate) mod root;
 pub(crate) mod small_file;
 pub(crate) mod sweep;
 pub(crate) mod visibility;
+pub(crate) mod zone_map;

@@ -4,18 +4,19 @@
 //! earlier state. Versions that came and went in between are left out, so aggregation between the two epochs doesn't change its
 //! effect. A key that holds nothing at the later epoch may be left out.
 //!
-//! Cost: a look at the record of each object, and at each key of an object that was written since. Subtrees of extents that are
+//! Cost: a look at the objects and dkeys that were written since, and at the others of their zones. Subtrees of extents that are
 //! older are passed over. No data is read.
 
 use crate::index::akey::Values;
-use crate::index::btree::{Iter, Probe, Summary};
+use crate::index::btree::{Probe, Summary};
 use crate::index::container::ContState;
 use crate::index::data::{Data, Value};
 use crate::index::dkey::Dkey;
 use crate::index::evtree::{Array, Extent, Search};
 use crate::index::history::History;
-use crate::index::keys::{KeyEntry, KeyTree, probe};
+use crate::index::keys::{KeyTree, probe};
 use crate::index::object::Object;
+use crate::index::zone_map::Wanted;
 use crate::media::bytes::{Mem, damaged};
 use crate::media::version::{Hlc, View};
 use crate::ops::times;
@@ -48,7 +49,7 @@ pub(crate) fn changed_shards(
 ) -> Result<ContDiffReply> {
     let start = after.map_or(Bound::Unbounded, |after| Bound::Excluded(Probe::exact([after.hi, after.lo, u64::MAX])));
     let (since, until, mut shards, mut last) = (Hlc(between.since), Hlc(between.until), Vec::new(), None);
-    for (steps, entry) in cont.objects(mem)?.iter_from(mem, start)?.enumerate() {
+    for (steps, entry) in cont.changed_objects(mem, Wanted { start, since })?.enumerate() {
         let object = Object::read(mem, entry?)?;
         let UnitOid { oid, shard, .. } = object.oid;
         if steps >= STEPS && last != Some(oid.file()) {
@@ -91,7 +92,7 @@ pub(crate) fn diff(
         });
     }
     let mut page = Page { mem, limit, entries: Vec::new(), key_bytes: 0, steps: 0, named: 0 };
-    let next = if object.written > since { page.object(&object, views, anchor)? } else { None };
+    let next = if object.written > since { page.object(cont, &object, views, anchor)? } else { None };
     Ok(ObjDiffReply { entries: page.entries, next, cleared: false })
 }
 
@@ -135,8 +136,15 @@ struct Page<'m, M> {
 
 impl<M: Mem> Page<'_, M> {
     /// Goes through the dkeys; where to go on if the page is full before their end.
-    fn object(&mut self, object: &Object, views: Views, anchor: &DiffAnchor) -> Result<Option<DiffAnchor>> {
-        for entry in keys_from(self.mem, &object.dkeys, &anchor.dkey)? {
+    fn object(
+        &mut self,
+        cont: &ContState,
+        object: &Object,
+        views: Views,
+        anchor: &DiffAnchor,
+    ) -> Result<Option<DiffAnchor>> {
+        let wanted = Wanted { start: start_at(self.mem, &object.dkeys, &anchor.dkey)?, since: views.since.epoch };
+        for entry in cont.changes.dkeys(self.mem, object, wanted)? {
             let dkey = object.dkey(self.mem, entry?.record)?;
             let (key, own, start) = (dkey.key(self.mem)?, views.below(self.mem, &dkey.punches)?, DiffAnchor::default());
             let is_begun = key == anchor.dkey;
@@ -159,7 +167,9 @@ impl<M: Mem> Page<'_, M> {
     /// Goes through the akeys of a dkey from an anchor on, likewise.
     fn dkey(&mut self, dkey: &Dkey, views: Views, anchor: &DiffAnchor) -> Result<Option<DiffAnchor>> {
         let name = dkey.key(self.mem)?;
-        for entry in keys_from(self.mem, &dkey.akeys, &anchor.akey)? {
+        for entry in
+            dkey.akeys.entries(self.mem)?.iter_from(self.mem, start_at(self.mem, &dkey.akeys, &anchor.akey)?)?
+        {
             let record = entry?.record;
             let (akey, keys) = (dkey.akey(self.mem, record)?, [name, record.key(self.mem)?]);
             let (is_begun, own) = (keys[1] == anchor.akey, views.below(self.mem, &akey.punches)?);
@@ -297,12 +307,12 @@ impl Search for Punches {
     }
 }
 
-/// The keys of a tree from one on, which may be gone; all if `key` is empty.
-fn keys_from<'m, M: Mem>(mem: &'m M, tree: &KeyTree, key: &[u8]) -> Result<Iter<'m, M, KeyEntry>> {
+/// The place of a key in a tree, though it may be gone; the beginning if `key` is empty.
+fn start_at<'k>(mem: &impl Mem, tree: &KeyTree, key: &'k [u8]) -> Result<Bound<Probe<'k>>> {
     if key.is_empty() {
-        return tree.entries(mem)?.iter(mem);
+        return Ok(Bound::Unbounded);
     }
     // Keys with the same hash may stand before it.
     let start = tree.find_entry(mem, key)?.map_or(probe(tree.order, key)?, |entry| tree.probe_of(entry, key));
-    tree.entries(mem)?.iter_from(mem, Bound::Included(start))
+    Ok(Bound::Included(start))
 }

@@ -8,7 +8,7 @@ use super::aggregation::stretches::store_progress;
 use super::rebuild_log;
 use super::walk::{AtAkey, Next, Walk};
 use crate::index::akey::Values;
-use crate::index::container::{ContState, Container};
+use crate::index::container::ContState;
 use crate::index::data::Value;
 use crate::index::evtree::ALL_RECORDS;
 use crate::index::history::History;
@@ -112,7 +112,7 @@ impl Discard {
             dkeys.below.leave_if(self.discard_in_akey(tx, &akey)?);
         } else {
             dkeys.leave_if(self.discard_in(tx, &mut dkey.dkey.punches)? < BATCH);
-            dkey.store_or_remove(tx)?;
+            dkey.store_or_remove(tx, Some(cont))?;
         }
         tx.charge(account);
         Ok(false)
@@ -174,12 +174,10 @@ impl Discard {
                 && is_done
                 && times::has_past_times(&object)
             {
-                times::roll_back(tx, &mut object, last, now)?;
+                times::roll_back(tx, cont, &mut object, last, now)?;
             }
             return object.store(tx).map(|()| is_done);
         }
-        Container::read(tx, cont.record)?.remove_object(tx, &object)?;
-        tx.charge(cont.meter.account(object.oid, None));
-        Ok(true)
+        cont.remove_object(tx, &object).map(|()| true)
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn shrink_dkey(tx: &mut Tx<'_>, mut at: AtDkey) -> Result<()> {
         return shrink_akey(tx, &akey);
     }
     at.dkey.punches.pop_leaf(tx)?;
-    at.store_or_remove(tx)
+    at.store_or_remove(tx, None)
 }
 
 /// As [`shrink_object`].

@@ -67,13 +67,13 @@ impl Migration {
         match self.objects.below.dkeys.dkey(mem, &object, |dkey| Ok(dkey.packable(mem, &object.punches)?.is_none()))? {
             Next::At(dkey) => state.maintain(|tx| dkey.pack(tx))?,
             Next::Later => {}
-            Next::End => self.store_times(state, object)?,
+            Next::End => self.store_times(state, cont, object)?,
         }
         Ok(false)
     }
 
     /// Stores the times of the newest snapshot that lacks them, or flags the object.
-    fn store_times(&mut self, state: &mut State, mut object: Object) -> Result<()> {
+    fn store_times(&mut self, state: &mut State, cont: &ContState, mut object: Object) -> Result<()> {
         let stored_from = self.objects.below.stored_from.get_or_insert(object.written);
         let earlier = &self.snapshots[..self.snapshots.partition_point(|snapshot| snapshot < stored_from)];
         let Some(&snapshot) = earlier.last().filter(|_| !object.oid.is_parity()) else {
@@ -81,7 +81,7 @@ impl Migration {
         };
         let shown = times::searched(&state.arena, &object, snapshot)?;
         state.maintain_within(Room::Rebuild, |tx| {
-            times::merge(tx, &mut object, shown, Hlc::MAX).and_then(|()| object.store(tx))
+            times::merge(tx, cont, &mut object, shown, Hlc::MAX).and_then(|()| object.store(tx))
         })?;
         *stored_from = Hlc(shown.written).min(snapshot);
         Ok(())

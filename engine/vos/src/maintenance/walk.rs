@@ -9,6 +9,7 @@ use crate::index::container::ContState;
 use crate::index::dkey::Dkey;
 use crate::index::keys::{KeyEntry, KeyTree};
 use crate::index::object::{Object, object_key};
+use crate::index::zone_map::Wanted;
 use crate::media::bytes::Mem;
 use crate::media::tally::Account;
 use crate::media::tx::Tx;
@@ -66,7 +67,18 @@ impl<T: Default> Level<T> {
         cont: &ContState,
         skip: impl Fn(&Object) -> bool,
     ) -> Result<Next<Object>> {
-        for (skipped, entry) in cont.objects(mem)?.iter_from(mem, self.start())?.enumerate() {
+        self.changed_object(mem, cont, Hlc::MIN, skip)
+    }
+
+    /// As [`Level::object`], and doesn't look at most of those that haven't changed after `since`.
+    pub(crate) fn changed_object(
+        &mut self,
+        mem: &impl Mem,
+        cont: &ContState,
+        since: Hlc,
+        skip: impl Fn(&Object) -> bool,
+    ) -> Result<Next<Object>> {
+        for (skipped, entry) in cont.changed_objects(mem, Wanted { start: self.start(), since })?.enumerate() {
             let object = Object::read(mem, entry?)?;
             let is_wanted = !skip(&object);
             if is_wanted || skipped == SKIPPED_MAX {
@@ -84,7 +96,29 @@ impl<T: Default> Level<T> {
         object: &Object,
         skip: impl Fn(&Dkey) -> Result<bool>,
     ) -> Result<Next<AtDkey>> {
-        for (skipped, entry) in object.dkeys.entries(mem)?.iter_from(mem, self.start())?.enumerate() {
+        self.dkey_among(mem, object, object.dkeys.entries(mem)?.iter_from(mem, self.start())?, skip)
+    }
+
+    /// As [`Level::changed_object`], of a dkey.
+    pub(crate) fn changed_dkey(
+        &mut self,
+        mem: &impl Mem,
+        cont: &ContState,
+        object: &Object,
+        since: Hlc,
+        skip: impl Fn(&Dkey) -> Result<bool>,
+    ) -> Result<Next<AtDkey>> {
+        self.dkey_among(mem, object, cont.changes.dkeys(mem, object, Wanted { start: self.start(), since })?, skip)
+    }
+
+    fn dkey_among(
+        &mut self,
+        mem: &impl Mem,
+        object: &Object,
+        entries: impl Iterator<Item = Result<KeyEntry>>,
+        skip: impl Fn(&Dkey) -> Result<bool>,
+    ) -> Result<Next<AtDkey>> {
+        for (skipped, entry) in entries.enumerate() {
             let entry = entry?;
             let dkey = object.dkey(mem, entry.record)?;
             let is_wanted = !skip(&dkey)?;
@@ -160,12 +194,13 @@ impl AtDkey {
         cont.meter.account(self.object.oid, Some(&self.entry.words))
     }
 
-    /// Stores the dkey, or removes it if it is empty.
-    pub(crate) fn store_or_remove(mut self, tx: &mut Tx<'_>) -> Result<()> {
+    /// Stores the dkey, or removes it if it is empty. A destroyed container has no `cont`.
+    pub(crate) fn store_or_remove(mut self, tx: &mut Tx<'_>, cont: Option<&ContState>) -> Result<()> {
         if !self.dkey.akeys.is_empty() || !self.dkey.punches.is_empty() {
             return self.dkey.store(tx);
         }
         self.object.remove_dkey(tx, self.entry, &self.dkey)?;
+        cont.map_or(Ok(()), |cont| cont.changes.note_removed_dkey(tx, &self.object, self.entry))?;
         self.object.store(tx)
     }
 

@@ -139,6 +139,7 @@ impl Insertion<'_> {
         };
         assert!(self.places.is_empty(), "every place belongs to a version");
         tx.touch(oid, Some(key));
+        cont.changes.note_dkey(tx, &object, key, lookup, epoch)?;
         times::note_write(tx, cont, &mut object, epoch, touch, self.origin)?;
         object.store(tx)?;
         charge(tx, cont, self.name)

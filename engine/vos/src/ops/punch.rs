@@ -93,7 +93,7 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
         }
         for dkey in self.dkeys.iter().map(K::as_ref) {
             tx.touch(self.oid, Some(dkey));
-            self.insert_in(tx, &mut object, dkey, version)?;
+            self.insert_in(tx, cont, &mut object, dkey, version)?;
             charge(tx, cont, DkeyName { oid: self.oid, dkey })?;
         }
         let touch = if self.akeys.is_empty() { Touch::Keys } else { Touch::Values };
@@ -102,7 +102,14 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
     }
 
     /// An absent key gets a record too: older versions may still arrive.
-    fn insert_in(&self, tx: &mut Tx<'_>, object: &mut Object, key: &[u8], version: Version) -> Result<()> {
+    fn insert_in(
+        &self,
+        tx: &mut Tx<'_>,
+        cont: &ContState,
+        object: &mut Object,
+        key: &[u8],
+        version: Version,
+    ) -> Result<()> {
         let punch = |tx: &mut Tx<'_>, dkey: &mut Dkey| match self.akeys {
             [] => dkey.punches.punch(tx, version),
             akeys => akeys
@@ -111,12 +118,14 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
         };
         let mut lookup = Lookup::default();
         object.dkeys.look_up(tx, key, &mut lookup)?;
-        let Some(found) = lookup.found else {
+        if let Some(found) = lookup.found {
+            let mut dkey = object.dkey(tx, found)?;
+            punch(tx, &mut dkey)?;
+            dkey.store(tx)?;
+        } else {
             let record = Dkey::create(tx, key, self.oid.oid.akey_order(), punch)?;
-            return object.insert_dkey(tx, key, &mut lookup, record);
-        };
-        let mut dkey = object.dkey(tx, found)?;
-        punch(tx, &mut dkey)?;
-        dkey.store(tx)
+            object.insert_dkey(tx, key, &mut lookup, record)?;
+        }
+        cont.changes.note_dkey(tx, object, key, &lookup, version.epoch)
     }
 }

@@ -74,7 +74,7 @@ pub(crate) fn note_write(
         (Origin::Client, Touch::Values) => (cont.snapshot_bound.get(), Hlc::MIN),
         (Origin::Client, Touch::Keys) => (cont.snapshot_bound.get(), epoch),
     };
-    merge(tx, object, ObjectTimes { written: epoch.0, keys_changed: keys_changed.0 }, bound)
+    merge(tx, cont, object, ObjectTimes { written: epoch.0, keys_changed: keys_changed.0 }, bound)
 }
 
 /// Adds times that an object has had. Of each kind the record gets the newer one, and the older one becomes a mark if it is within `bound`.
@@ -82,7 +82,13 @@ pub(crate) fn note_write(
 /// # Errors
 /// `NOSPACE`; `DF_INVAL`.
 #[inline]
-pub(crate) fn merge(tx: &mut Tx<'_>, object: &mut Object, times: ObjectTimes, bound: Hlc) -> Result<()> {
+pub(crate) fn merge(
+    tx: &mut Tx<'_>,
+    cont: &ContState,
+    object: &mut Object,
+    times: ObjectTimes,
+    bound: Hlc,
+) -> Result<()> {
     let mut newer = |object: &mut Object, kind, one: Hlc, other: Hlc| {
         let older = one.min(other);
         if older <= bound && older > Hlc::MIN && one != other && tx.format() >= Format::V9 && !object.oid.is_parity() {
@@ -92,6 +98,7 @@ pub(crate) fn merge(tx: &mut Tx<'_>, object: &mut Object, times: ObjectTimes, bo
     };
     let (written, keys_changed) = (object.written, object.keys_changed);
     object.written = newer(object, MarkKind::Written, written, Hlc(times.written))?;
+    cont.changes.note_written(object);
     object.keys_changed = match is_directory(object.oid) {
         true => newer(object, MarkKind::KeysChanged, keys_changed, Hlc(times.keys_changed.min(times.written)))?,
         false => object.written,
@@ -103,10 +110,10 @@ pub(crate) fn merge(tx: &mut Tx<'_>, object: &mut Object, times: ObjectTimes, bo
 ///
 /// # Errors
 /// `NOSPACE`; `DF_INVAL`.
-pub(crate) fn note_resync(tx: &mut Tx<'_>, object: &mut Object, epoch: Hlc) -> Result<()> {
+pub(crate) fn note_resync(tx: &mut Tx<'_>, cont: &ContState, object: &mut Object, epoch: Hlc) -> Result<()> {
     tx.note_epoch(epoch);
     if tx.format() < Format::V9 {
-        return merge(tx, object, ObjectTimes { written: epoch.0, keys_changed: 0 }, Hlc::MIN);
+        return merge(tx, cont, object, ObjectTimes { written: epoch.0, keys_changed: 0 }, Hlc::MIN);
     }
     if epoch > changed(tx, object)? {
         object.marks(MarkKind::Resynced).remove_some(tx, Hlc::MIN..=epoch)?;
@@ -124,7 +131,7 @@ pub(crate) fn has_past_times(object: &Object) -> bool {
 ///
 /// # Errors
 /// `NOSPACE`; `DF_INVAL`.
-pub(crate) fn roll_back(tx: &mut Tx<'_>, object: &mut Object, snapshot: Hlc, now: Hlc) -> Result<()> {
+pub(crate) fn roll_back(tx: &mut Tx<'_>, cont: &ContState, object: &mut Object, snapshot: Hlc, now: Hlc) -> Result<()> {
     let past = in_snapshot(tx, object, snapshot)?;
     // Readers take an object without a time for one without versions.
     let lacks_mark = past.written == 0 && !(object.dkeys.is_empty() && object.punches.is_empty());
@@ -134,7 +141,7 @@ pub(crate) fn roll_back(tx: &mut Tx<'_>, object: &mut Object, snapshot: Hlc, now
         object.marks(MarkKind::Written).remove_some(tx, object.written..=snapshot)?;
         object.marks(MarkKind::KeysChanged).remove_some(tx, object.keys_changed..=snapshot)?;
     }
-    note_resync(tx, object, now)
+    note_resync(tx, cont, object, now)
 }
 
 /// A replica that was whole at this epoch or later lacks nothing of the object.
@@ -217,13 +224,13 @@ pub(crate) fn adopt(
     if history.is_empty() {
         let written = source.changed.max(object.written.0);
         let keys_changed = source.keys_changed.unwrap_or(written);
-        merge(tx, &mut object, ObjectTimes { written, keys_changed }, Hlc::MIN)?;
+        merge(tx, cont, &mut object, ObjectTimes { written, keys_changed }, Hlc::MIN)?;
     }
     for (index, times) in history.iter().enumerate() {
         // This target may not know the source's snapshots yet.
-        merge(tx, &mut object, *times, if index == 0 { cont.snapshot_bound.get() } else { Hlc::MAX })?;
+        merge(tx, cont, &mut object, *times, if index == 0 { cont.snapshot_bound.get() } else { Hlc::MAX })?;
     }
-    note_resync(tx, &mut object, Hlc(source.changed))?;
+    note_resync(tx, cont, &mut object, Hlc(source.changed))?;
     object.stores_times = !history.is_empty() && tx.format() >= Format::V9;
     tx.note_epoch(object.written);
     object.store(tx)

@@ -3,6 +3,7 @@
 mod anchors;
 mod audit;
 mod blob;
+mod change_index;
 mod check;
 mod coalesce;
 mod crash;

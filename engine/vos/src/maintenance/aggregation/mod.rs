@@ -5,7 +5,7 @@
 //! - `values` drops hidden versions, `cut` shortens partly hidden extents, and `coalesce` picks runs for a `rewrite`;
 //! - `records` drops redundant punches, marks and empty records, and packs dkeys.
 //!
-//! Cost: a look at each object's record, and at each key of the objects that have changed since the last pass.
+//! Cost: a look at the objects and dkeys that have changed since the last pass, and at the others of their zones (`index::zone_map`).
 
 mod coalesce;
 mod cut;
@@ -177,16 +177,15 @@ impl Aggregation {
             true => object.retention() != Retention::Released,
             false => object.written <= since || object.retention() == Retention::Kept,
         };
-        let object = match objects.object(&state.arena, cont, |object| skipped(0, skip(object)))? {
+        let object = match objects.changed_object(&state.arena, cont, since, |object| skipped(0, skip(object)))? {
             Next::At(object) => object,
             Next::Later => return Ok(Step::More),
             Next::End => return Ok(Step::Done),
         };
         let lost_until = cont.lost.borrow().as_ref().and_then(|lost| lost.lost_until(object.oid)).map(Hlc);
         let (records, dkeys) = (RecordStep { cont, stretches, lost_until }, &mut objects.below);
-        let dkey = match dkeys
-            .dkey(&state.arena, &object, |dkey| Ok(skipped(1, is_at_rest(state, policy, &object, dkey)?)))?
-        {
+        let skip = |dkey: &Dkey| Ok(skipped(1, is_at_rest(state, policy, &object, dkey)?));
+        let dkey = match dkeys.changed_dkey(&state.arena, cont, &object, since, skip)? {
             Next::At(dkey) => dkey,
             Next::Later => return Ok(Step::More),
             Next::End => {

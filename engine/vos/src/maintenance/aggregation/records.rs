@@ -4,7 +4,7 @@
 
 use super::stretches::{BATCH, Stretches};
 use crate::index::akey::Akey;
-use crate::index::container::{ContState, Container};
+use crate::index::container::ContState;
 use crate::index::history::History;
 use crate::index::object::Object;
 use crate::index::root::MarkKind;
@@ -50,7 +50,7 @@ impl RecordStep<'_> {
                 (at.object.oid, at.dkey.akeys.is_empty() && is_bookkeeping(at.object.oid.oid, at.dkey.key(tx)?));
             match is_done && !at.dkey.akeys.is_empty() && tx.format() >= Format::V9 {
                 true => at.pack(tx)?,
-                false => at.store_or_remove(tx)?,
+                false => at.store_or_remove(tx, Some(self.cont))?,
             }
             tx.charge(account);
             if is_bookkeeping && let Some(object) = self.cont.object(tx, oid)? {
@@ -101,8 +101,7 @@ impl RecordStep<'_> {
     fn remove_if_empty(&self, tx: &mut Tx<'_>, object: &Object) -> Result<bool> {
         let is_empty = object.dkeys.is_empty() && object.punches.is_empty();
         if is_empty {
-            Container::read(tx, self.cont.record)?.remove_object(tx, object)?;
-            tx.charge(self.cont.meter.account(object.oid, None));
+            self.cont.remove_object(tx, object)?;
         }
         Ok(is_empty)
     }
