@@ -202,6 +202,8 @@ pub struct RebuildScanReply {
     pub next: Option<UnitOid>,
     /// Everything that was written up to this epoch is in the list.
     pub epoch: Epoch,
+    /// About how many millionths of the source's objects are before `next`. Since version 26.
+    pub scanned_ppm: u32,
 }
 
 /// Asks for an object's versions.

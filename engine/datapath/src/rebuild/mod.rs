@@ -1,6 +1,7 @@
 //! Rebuild, reintegration, drain and extension: scan on the sources, pull on the destination, then reclaim.
 
 pub mod discovery;
+mod listings;
 mod migrate;
 mod pace;
 mod progress;

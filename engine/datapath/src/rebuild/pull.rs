@@ -16,6 +16,7 @@
 //!
 //! Cost: a small commit per object; on resumption a tree lookup instead of an RPC. The log is dropped when the target is in service.
 
+use super::listings::{Cursor, Listings, is_before};
 use super::migrate::is_from_all_columns;
 use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, made_of};
 use super::pace::Pace;
@@ -52,7 +53,6 @@ use futures_util::stream;
 use futures_util::stream::StreamExt;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
-use std::collections::HashSet;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -326,7 +326,7 @@ impl Rebuilding<'_> {
         Ok(())
     }
 
-    /// Tells `come_to` how much is done, as far as it knows: of the sources, and of the objects that those have which it asked last.
+    /// Tells `come_to` about how many thousandths are done.
     async fn pull_container(&self, cont: &RebuildCont, done: &mut Rebuilt, come_to: impl Fn(usize)) -> Result<()> {
         assert!(self.own.state.takes_part(), "only a target that gets all writes can catch up");
         let opened = self.shard.opened(cont.cont)?;
@@ -348,9 +348,7 @@ impl Rebuilding<'_> {
             drop(room);
             self.target.runtime.sleep(Duration::ZERO).await;
         }
-        let (mut visited, mut listed) =
-            (HashSet::new(), found.as_ref().map_or(Epoch::MAX, |found| found.gathered.epoch));
-        let has_operations = found.is_some();
+        let gathered_at = found.as_ref().map(|found| found.gathered.epoch);
         // While shards move also this one: where one of a group leaves, another may come.
         let is_asked = |it: &&pool_map::Target| it.id != self.own.id || self.shard.map.all_rebuild();
         let taking_part = self.map.targets.iter().filter(|it| it.state.takes_part()).filter(is_asked);
@@ -359,46 +357,57 @@ impl Rebuilding<'_> {
         // Each begins elsewhere: a source finds out what it has for others while it is asked.
         let first = self.own.id as usize % sources.len().max(1);
         sources.rotate_left(first);
-        let mut asked = 0;
-        for some in sources.chunks(ASKED_AT_ONCE) {
-            // Most have nothing for this target.
-            let first = |source: &TxTarget| {
-                let (source, opened) = (*source, &opened);
-                async move {
-                    if !has_operations && source != self.target.address() {
-                        self.learn_operations(source, cont, opened).await?;
-                    }
-                    Ok::<_, daos_common::Error>((source, self.list(source, cont, None).await?))
-                }
-            };
-            let replies = try_join_all(some.iter().map(first)).await?;
-            let (mut looked_at, mut known) = (0, replies.iter().map(|(_, reply)| reply.objects.len()).sum::<usize>());
-            for (source, mut reply) in replies {
-                listed = listed.min(reply.epoch);
-                loop {
-                    // A spare lists a shard's parity on its own. If it has none left, the old parity here has to go.
-                    for entry in &reply.objects {
-                        visited.extend(made_of(cont, entry)?);
-                    }
-                    let count = reply.objects.len();
-                    let look = |objects: usize| {
-                        let part = some.len() * 1000 * (looked_at + objects) / known.max(1);
-                        come_to((asked * 1000 + part) / sources.len());
-                    };
-                    self.pull_objects(source, cont, &opened, reply.objects, done, look).await?;
-                    looked_at += count;
-                    let Some(after) = reply.next else { break };
-                    reply = self.list(source, cont, Some(after)).await?;
-                    known += reply.objects.len();
-                }
-            }
-            asked += some.len();
-            come_to(asked * 1000 / sources.len());
-        }
+        self.pull_from(&sources, gathered_at, cont, &opened, done, come_to).await?;
         // Even if nothing came, a pass has to follow: until then, old epochs of what the sources have freed read as holes here.
         self.shard.history(cont.cont).note_written(self.target.clock.now());
-        self.drop_the_rest(cont, &opened, &visited, listed).await?;
         resume::drop_abandoned(&opened)
+    }
+
+    /// Pulls what some sources list, and drops the rest. Without `gathered_at`, their resend tables are still to be fetched.
+    async fn pull_from(
+        &self,
+        sources: &[TxTarget],
+        gathered_at: Option<Epoch>,
+        cont: &RebuildCont,
+        opened: &Opened,
+        done: &mut Rebuilt,
+        come_to: impl Fn(usize),
+    ) -> Result<()> {
+        let (mut listings, mut pulled) = (Listings::new(sources.len(), gathered_at.unwrap_or(Epoch::MAX)), 0);
+        let list = async |cursor: &Cursor| {
+            if gathered_at.is_none() && cursor.after.is_none() && cursor.source != self.target.address() {
+                self.learn_operations(cursor.source, cont, opened).await?;
+            }
+            self.list(cursor.source, cont, cursor.after).await
+        };
+        let mut pull_pages = async |listings: &mut Listings, cursors: Vec<Cursor>| {
+            let pages = try_join_all(cursors.iter().map(&list)).await?;
+            for (cursor, page) in cursors.iter().zip(&pages) {
+                // A spare lists a shard's parity on its own. If it has none left, the old parity here has to go.
+                let shards = page.objects.iter().map(|entry| made_of(cont, entry)).collect::<Result<Vec<_>>>()?;
+                listings.add(*cursor, page, shards.concat());
+            }
+            let all = listings.estimate().max(1) as usize;
+            for (cursor, page) in cursors.iter().zip(pages) {
+                let (count, look) =
+                    (page.objects.len(), |more: usize| come_to(((pulled + more) * 1000 / all).min(999)));
+                self.pull_objects(cursor.source, cont, opened, page.objects, done, look).await?;
+                look(count);
+                pulled += count;
+            }
+            Result::<()>::Ok(())
+        };
+        // Most have nothing for this target.
+        for some in sources.chunks(ASKED_AT_ONCE) {
+            pull_pages(&mut listings, some.iter().copied().map(Cursor::first).collect()).await?;
+        }
+        let mut compared = None;
+        while let Some(cursor) = listings.take_next() {
+            self.drop_unlisted(cont, opened, &listings, &mut compared, Some(&cursor)).await?;
+            listings.forget_before(&cursor);
+            pull_pages(&mut listings, vec![cursor]).await?;
+        }
+        self.drop_unlisted(cont, opened, &listings, &mut compared, None).await
     }
 
     async fn learn_operations(&self, source: TxTarget, cont: &RebuildCont, opened: &Opened) -> Result<()> {
@@ -483,21 +492,23 @@ impl Rebuilding<'_> {
         Ok(())
     }
 
-    /// Removes objects that the sources no longer had at `listed`.
-    async fn drop_the_rest(
+    /// Removes the objects that no source has listed, from `after` up to a cursor or to the end. Moves `after` there.
+    async fn drop_unlisted(
         &self,
         cont: &RebuildCont,
         opened: &Opened,
-        visited: &HashSet<UnitOid>,
-        listed: Epoch,
+        listings: &Listings,
+        after: &mut Option<UnitOid>,
+        end: Option<&Cursor>,
     ) -> Result<()> {
-        let (placer, mut after) = (self.shard.map.locator(cont.cont, cont.spread)?, None);
+        let placer = self.shard.map.locator(cont.cont, cont.spread)?;
         loop {
             // By a newer map other groups may be frozen than those that the sources have left out.
             self.shard.check_map_version(self.map.version)?;
-            let objects = opened.vos.objects(after, LOOK)?;
-            after = objects.last().map(|(oid, _)| *oid);
-            for (oid, _) in objects.iter().filter(|(oid, _)| !visited.contains(oid)) {
+            let mut objects = opened.vos.objects(*after, LOOK)?;
+            objects.retain(|(oid, _)| end.is_none_or(|end| is_before(*oid, end)));
+            *after = objects.last().map(|(oid, _)| *oid).or(*after);
+            for (oid, _) in objects.iter().filter(|(oid, _)| listings.lacks(*oid)) {
                 let layout = placer.layout(oid.oid)?;
                 let group = oid.place() / layout.group_size.max(1);
                 // That a blank target doesn't list an object says nothing.
@@ -512,7 +523,7 @@ impl Rebuilding<'_> {
                 let is_rebuilt = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
                 if has_source && is_rebuilt {
                     let _writing = self.shard.rebuild_writes.take(1).await;
-                    self.remove(opened, *oid, listed).await?;
+                    self.remove(opened, *oid, listings.epoch).await?;
                 }
             }
             if objects.len() < LOOK {

@@ -42,8 +42,12 @@ pub async fn list(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
             shard.scan_cache.add((request.cont, request.spread), after, found);
         }
     }
-    let answer = shard.scan_cache.answer(&request);
-    wire::encode(&answer.ok_or_else(|| Der::AGAIN.err("what was found is forgotten already"))?)
+    let mut answer =
+        shard.scan_cache.answer(&request).ok_or_else(|| Der::AGAIN.err("what was found is forgotten already"))?;
+    if let Some(next) = answer.next {
+        answer.scanned_ppm = (opened.vos.share_before(next)? * 1e6) as u32;
+    }
+    wire::encode(&answer)
 }
 
 /// Finds out who gets something of the next objects from this target.

@@ -57,7 +57,7 @@ impl ScanCache {
             Some(last) if objects.len() < own.len() => Some(last.source),
             _ => found.upto.filter(|_| !found.is_last),
         };
-        Some(RebuildScanReply { objects: objects.to_vec(), next, epoch: found.epoch })
+        Some(RebuildScanReply { objects: objects.to_vec(), next, epoch: found.epoch, scanned_ppm: 0 })
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod handover;
 pub(crate) mod lost;
 pub(crate) mod md_on_ssd;
 pub(crate) mod pool;
+mod rebuild;
 pub(crate) mod removed;
 pub(crate) mod repair;
 pub(crate) mod times;

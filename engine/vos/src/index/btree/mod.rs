@@ -161,6 +161,16 @@ impl<E: Entry<L>, const L: usize> Tree<E, L> {
         }
     }
 
+    /// About which part of the entries is before a key, from 0 to 1.
+    pub(crate) fn share_before(&self, mem: &impl Mem, probe: &Probe<'_>) -> Result<f64> {
+        let mut cursor = Cursor::default();
+        self.seek(mem, probe, &mut cursor)?;
+        (0..cursor.levels())
+            .rev()
+            .map(|depth| cursor.step(depth))
+            .try_fold(0.0, |below, spot| Ok((spot.pos as f64 + below) / Nodes::<L>::load(mem, spot.node)?.count as f64))
+    }
+
     /// The entry at a spot of an earlier [`Tree::seek`].
     pub(crate) fn at_spot(mem: &impl Mem, spot: Spot) -> Result<E> {
         E::decode(Nodes::entry_at(mem, spot)?)
