@@ -99,6 +99,8 @@ const MESSAGES: &[fn(&[u8])] = messages![
     RebuildScanReply,
     RebuildPullRequest,
     RebuildPullReply,
+    RebuildPullSmallRequest,
+    PulledVersions,
     RebuildCellsRequest,
     TargetFullRequest,
     ObjUpdateRequest,

@@ -7,6 +7,7 @@
 //! target ── PoolRebuildPlan ──▶ pool service: the containers there are; it drops the others. What was said of it before is void
 //!        ── RebuildResends ───▶ every target that takes part: the clients' operations that it knows to be done
 //!        ── RebuildScan ──────▶ each of them: the objects that it is the source of for the asker
+//!        ── RebuildPullSmall ─▶ the source: all versions of many small ones
 //!        ── RebuildPull ──────▶ the source: all versions of one, a part at a time, with the epochs that they have there
 //!        ── RebuildCells ─────▶ others of an erasure-coded group: what they have in the same rows
 //!        ── PoolTargetRebuilt ▶ pool service: the target comes into service; if all have said so, shards are where they are to be
@@ -251,6 +252,39 @@ pub struct RebuildPullReply {
     pub was_written: bool,
     /// Of a removed file, the epoch just before that, if the shard still has its state then ([`crate::claims`]). Since version 26.
     pub before_removal: Option<Epoch>,
+}
+
+/// Asks for all versions of several objects. The answer's payload is a list of `Option<`[`PulledVersions`]`>` for the first ones, at least
+/// one. Those that are large, busy or damaged are `None`, and take a [`RebuildPullRequest`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RebuildPullSmallRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// How the container's data is summed.
+    pub scheme: Option<Scheme>,
+    /// As [`RebuildPullRequest::with_times`].
+    pub with_times: bool,
+    /// The source's shards.
+    pub objects: Vec<UnitOid>,
+}
+
+impl RebuildPullSmallRequest {
+    /// The most objects in an answer.
+    pub const OBJECTS_MAX: usize = 128;
+}
+
+/// The answer to a pass over one object.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PulledVersions {
+    /// The encoded [`RebuildPullReply`], which may grow.
+    #[serde(with = "serde_bytes")]
+    pub reply: Vec<u8>,
+    /// All its versions.
+    pub changes: Vec<RebuildChange>,
 }
 
 /// Asks a shard of an erasure-coded object for records of an array, to make those of another from.

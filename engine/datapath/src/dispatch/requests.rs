@@ -5,6 +5,7 @@ use crate::dtx;
 use crate::files::registration;
 use crate::io::reply;
 use crate::object::diff;
+use crate::rebuild::small_objects;
 use crate::rebuild::{discovery, scan, source};
 use crate::runtime::access;
 use crate::runtime::boxed::boxed;
@@ -111,18 +112,22 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             let outcome = Box::pin(discovery::take_offer(target, &incoming)).await;
             reply::reply(target, incoming, outcome);
         }
-        Some(Opcode::RebuildGather) => match Box::pin(discovery::answer(target, &incoming)).await {
-            Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
-            Err(error) => reply::fail(target, incoming, &error),
-        },
-        Some(Opcode::RebuildCells) => match Box::pin(source::cells(target, &incoming)).await {
-            Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
-            Err(error) => reply::fail(target, incoming, &error),
-        },
-        Some(Opcode::RebuildPull) => match Box::pin(source::object(target, &incoming)).await {
-            Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
-            Err(error) => reply::fail(target, incoming, &error),
-        },
+        Some(Opcode::RebuildGather) => {
+            let outcome = Box::pin(discovery::answer(target, &incoming)).await;
+            reply::reply_with_payload(target, incoming, outcome);
+        }
+        Some(Opcode::RebuildCells) => {
+            let outcome = Box::pin(source::cells(target, &incoming)).await;
+            reply::reply_with_payload(target, incoming, outcome);
+        }
+        Some(Opcode::RebuildPull) => {
+            let outcome = Box::pin(source::object(target, &incoming)).await;
+            reply::reply_with_payload(target, incoming, outcome);
+        }
+        Some(Opcode::RebuildPullSmall) => {
+            let outcome = Box::pin(small_objects::serve(target, &incoming)).await;
+            reply::reply_with_payload(target, incoming, outcome);
+        }
         Some(Opcode::ObjRegister) => {
             let outcome = Box::pin(register(target, &incoming)).await;
             reply::answer(target, incoming, outcome).await;

@@ -43,6 +43,14 @@ pub(crate) fn reply<B: AsRef<[u8]>>(target: &Target, incoming: Incoming, outcome
     }
 }
 
+/// As [`reply`], with a payload behind a body of the given length.
+pub(crate) fn reply_with_payload(target: &Target, incoming: Incoming, outcome: Result<(Vec<u8>, usize)>) {
+    match outcome {
+        Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
+        Err(error) => fail(target, incoming, &error),
+    }
+}
+
 pub(crate) fn fail(target: &Target, incoming: Incoming, error: &Error) {
     target.counters.errors.add(1);
     if error.code() == Der::PROTO {

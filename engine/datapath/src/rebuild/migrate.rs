@@ -27,7 +27,10 @@ use daos_vos::{Change, Registration};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::pool::RebuildProgress;
-use daos_wire::rebuild::{RebuildChange, RebuildCont, RebuildEntry, RebuildPullReply, RebuildPullRequest};
+use daos_wire::rebuild::{
+    PulledVersions, RebuildChange, RebuildCont, RebuildEntry, RebuildPullReply, RebuildPullRequest,
+    RebuildPullSmallRequest,
+};
 use daos_wire::tx::{TxTarget, TxWrite};
 use futures_util::future::join_all;
 use futures_util::future::{join, try_join_all};
@@ -54,6 +57,8 @@ const SLICE: usize = 16;
 const TIMES_BYTES: u64 = 128;
 /// The wire version of release 0.2, the first whose sources send [`RebuildPullReply::keys_changed`].
 const KEYS_CHANGED_SINCE: u16 = 21;
+/// The first wire version with [`Opcode::RebuildPullSmall`].
+const BATCHES_SINCE: u16 = 26;
 
 /// One attempt at a rebuild.
 pub(super) struct Rebuilding<'a> {
@@ -86,7 +91,7 @@ enum Old {
 }
 
 /// Some of an object's versions.
-struct Versions {
+pub(super) struct Versions {
     answer: RebuildPullReply,
     changes: Vec<RebuildChange>,
 }
@@ -98,16 +103,49 @@ struct Replayed {
 }
 
 impl Rebuilding<'_> {
-    /// Rebuilds an object.
+    /// Asks for some objects that are copied as they are. It answers for the first ones: with all versions of those that are small.
+    pub(super) async fn ask_small(
+        &self,
+        source: TxTarget,
+        cont: &RebuildCont,
+        entries: &[RebuildEntry],
+    ) -> Result<Vec<Option<Versions>>> {
+        if !self.target.peers.knows_to_speak(source, BATCHES_SINCE) {
+            return Ok(entries.iter().map(|_| None).collect());
+        }
+        fail_point!(ObjectListed, self.own.rank, source.rank);
+        let request = RebuildPullSmallRequest {
+            pool: self.shard.pool,
+            cont: cont.cont,
+            map_version: self.map.version,
+            scheme: cont.scheme,
+            with_times: self.shard.store()?.vos.format() >= Format::V9,
+            objects: entries.iter().take(RebuildPullSmallRequest::OBJECTS_MAX).map(|entry| entry.source).collect(),
+        };
+        let reply =
+            self.target.peers.call(source, Opcode::RebuildPullSmall, &wire::encode(&request)?, &[], TIMEOUT).await?;
+        self.progress.step();
+        let pulled: Vec<Option<PulledVersions>> = wire::decode(reply.message.payload())?;
+        if !(1..=request.objects.len()).contains(&pulled.len()) {
+            return Err(Der::PROTO.err(format!("rank {} sends other objects than it was asked for", source.rank)));
+        }
+        let decode = |PulledVersions { reply, changes }| Ok(Versions { answer: wire::decode(&reply)?, changes });
+        pulled.into_iter().map(|pulled| pulled.map(decode).transpose()).collect()
+    }
+
+    /// Rebuilds an object, whose versions [`Rebuilding::ask_small`] may have brought.
     pub(super) async fn pull_object(
         &self,
         source: TxTarget,
         cont: &RebuildCont,
         opened: &Opened,
         entry: &RebuildEntry,
+        at_hand: Option<Versions>,
     ) -> Result<()> {
         fail_point!(ObjectListed, self.own.rank, source.rank);
         let _writing = self.shard.rebuild_writes.take(1).await;
+        // A full target may have aggregated since they came.
+        let mut at_hand = at_hand.filter(|versions| versions.answer.until >= self.shard.passes.aggregated_to.get());
         self.shard.check_map_version(self.map.version)?;
         let layout = self.shard.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
         let is_destination =
@@ -120,7 +158,7 @@ impl Rebuilding<'_> {
         }
         let reconstruct = |stripes| Reconstruction::new((self.target, self.shard), cont, entry.own, stripes, &layout);
         let mut restore = stripes(cont, entry)?.map(reconstruct).transpose()?;
-        if self.has_old_copy(opened, entry)? {
+        if at_hand.is_none() && self.has_old_copy(opened, entry)? {
             self.check_sources(cont, entry, &layout).await?;
         }
         let mut sources = vec![(source, entry.source)];
@@ -135,8 +173,9 @@ impl Rebuilding<'_> {
         }
         let (object, mut ends) = (Pulled { cont, opened, entry, restore: restore.as_ref() }, Vec::new());
         for (source, oid) in sources {
-            let answer =
-                self.replay(object, source, oid, if ends.is_empty() { Old::Discard } else { Old::Keep }).await?;
+            let answer = self
+                .replay(object, source, oid, if ends.is_empty() { Old::Discard } else { Old::Keep }, at_hand.take())
+                .await?;
             ends.push(Replayed { source, answer });
         }
         if let Some(restore) = restore.as_ref().filter(|it| it.defers_parity) {
@@ -149,13 +188,20 @@ impl Rebuilding<'_> {
     }
 
     /// Writes all versions that one source has; its last answer.
-    async fn replay(&self, object: Pulled<'_>, source: TxTarget, oid: UnitOid, old: Old) -> Result<RebuildPullReply> {
+    async fn replay(
+        &self,
+        object: Pulled<'_>,
+        source: TxTarget,
+        oid: UnitOid,
+        old: Old,
+        at_hand: Option<Versions>,
+    ) -> Result<RebuildPullReply> {
         let Pulled { cont, opened, entry, restore } = object;
         let with_times = self.shard.store()?.vos.format() >= Format::V9;
         let (request, without_records) =
             (RebuildPullRequest { with_times, ..self.request(cont, oid) }, restore.is_some());
         let ask = |pass| self.ask_versions(source, RebuildPullRequest { pass, without_records, ..request });
-        let mut versions = ask(0).await?;
+        let mut versions = if let Some(versions) = at_hand { versions } else { ask(0).await? };
         let (until, own) = (versions.answer.until, entry.own);
         tracing::debug!("target {}: {entry:?} is rebuilt from {source:?}, up to {until}", self.target.index);
         if until < self.shard.passes.aggregated_to.get() {
@@ -438,7 +484,7 @@ impl Rebuilding<'_> {
 }
 
 /// How an object is made from others, if its source is a shard with other data.
-fn stripes(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Option<Stripes>> {
+pub(super) fn stripes(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Option<Stripes>> {
     if entry.own == entry.source {
         return Ok(None);
     }

@@ -9,6 +9,7 @@ pub mod pull;
 pub(crate) mod reclaim;
 pub(crate) mod reconstruct;
 pub mod scan;
+pub(crate) mod small_objects;
 pub mod source;
 mod space;
 pub mod too_wide;

@@ -18,7 +18,7 @@
 
 use super::listings::{Cursor, Listings, is_before};
 use super::migrate::is_from_all_columns;
-use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, made_of};
+use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, Versions, made_of, stripes};
 use super::pace::Pace;
 use super::progress::Progress;
 use super::source::await_older_transactions;
@@ -66,8 +66,9 @@ const REMIND: Duration = Duration::from_secs(2);
 const ASKED_AT_ONCE: usize = 32;
 /// Objects looked at in one step.
 const LOOK: usize = 512;
-/// Objects that are rebuilt at once.
+/// Objects that are rebuilt at once, and small ones that are written at once.
 const OBJECTS: usize = 4;
+const SMALL_OBJECTS: usize = 16;
 
 /// Starts what a new pool map calls for.
 pub(crate) fn on_new_map(target: &Rc<Target>, shard: &Rc<PoolShard>) {
@@ -444,6 +445,48 @@ impl Rebuilding<'_> {
         look: impl Fn(usize),
     ) -> Result<()> {
         let all = entries.len();
+        let mut missing = self.find_missing(cont, opened, entries, done).await?;
+        let mut count = all - missing.len();
+        // A full target goes on with what may free space: old copies, and in the end the objects that are gone.
+        let may_pull =
+            |entry: &RebuildEntry| self.full.get().is_none() || self.has_old_copy(opened, entry) != Ok(false);
+        missing.retain(may_pull);
+        let mut pull_all = async |objects: Vec<(RebuildEntry, Option<Versions>)>, at_once| {
+            let objects = stream::iter(objects.into_iter().filter(|(entry, _)| may_pull(entry)));
+            let pull = |(entry, at_hand)| async move { self.pull_object(source, cont, opened, &entry, at_hand).await };
+            let mut rebuilding = pin!(objects.map(pull).buffer_unordered(at_once));
+            while let Some(rebuilt) = rebuilding.next().await {
+                match rebuilt {
+                    Ok(()) => {
+                        (count, done.objects) = (count + 1, done.objects + 1);
+                        self.progress.object_done();
+                        look(count);
+                    }
+                    Err(error) if error.code() == Der::NOSPACE => _ = self.full.set(error),
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(())
+        };
+        let is_decoded = |entry: &mut RebuildEntry| !matches!(stripes(cont, entry), Ok(None));
+        let mut large = Vec::from_iter(missing.extract_if(.., is_decoded).map(|entry| (entry, None)));
+        while !missing.is_empty() {
+            let answers = self.ask_small(source, cont, &missing).await?;
+            let mut small = Vec::from_iter(missing.drain(..answers.len()).zip(answers));
+            large.extend(small.extract_if(.., |(_, versions)| versions.is_none()));
+            pull_all(small, SMALL_OBJECTS).await?;
+        }
+        pull_all(large, OBJECTS).await
+    }
+
+    /// Those of some objects that have to be pulled.
+    async fn find_missing(
+        &self,
+        cont: &RebuildCont,
+        opened: &Opened,
+        entries: Vec<RebuildEntry>,
+        done: &mut Rebuilt,
+    ) -> Result<Vec<RebuildEntry>> {
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
         // An extension gives a target shards that it never had, so an object here may be only a part of one. The pool service clears
         // `whole_until` of those that are out when it ends.
@@ -466,30 +509,7 @@ impl Rebuilding<'_> {
                 _ => missing.push(entry),
             }
         }
-        let whole = all - missing.len();
-        let pull = |entry: RebuildEntry| async move {
-            // A full target goes on with what may free space: old copies, and in the end the objects that are gone.
-            if self.full.get().is_some() && !self.has_old_copy(opened, &entry)? {
-                return Ok(false);
-            }
-            self.pull_object(source, cont, opened, &entry).await.map(|()| true)
-        };
-        let mut rebuilding = pin!(stream::iter(missing).map(pull).buffer_unordered(OBJECTS));
-        let mut count = whole;
-        while let Some(rebuilt) = rebuilding.next().await {
-            match rebuilt {
-                Ok(true) => {
-                    (count, done.objects) = (count + 1, done.objects + 1);
-                    self.progress.object_done();
-
-                    look(count);
-                }
-                Ok(false) => {}
-                Err(error) if error.code() == Der::NOSPACE => _ = self.full.set(error),
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        Ok(missing)
     }
 
     /// Removes the objects that no source has listed, from `after` up to a cursor or to the end. Moves `after` there.

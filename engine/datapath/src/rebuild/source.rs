@@ -86,40 +86,23 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     if until < shard.passes.aggregated_to.get() {
         return Err(Der::NONEXIST.err("that pass over an object was given up to free space"));
     }
-    let count = if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES };
     // Each damaged version may take seconds, and the asker has a timeout.
-    let count = if shard.repairs.has_object(request.oid) { 1 } else { count };
+    let count = if shard.repairs.has_object(request.oid) { 1 } else { changes_at_once() };
     let found = if request.times_only { None } else { opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? };
-    let more = match found {
-        Some(found) => {
-            fail_point!(VersionsFound, target.address().rank);
-            let RebuildPullRequest { cont, oid, scheme, without_records, .. } = request;
-            let reading = Reading { target, shard: &shard, cont, oid, scheme, without_records };
-            changes = reading.changes(found).await?;
-            assert!(changes.iter().all(|change| change.epoch <= until), "a pass has no version behind its end");
-            if request.check_only {
-                changes.clear();
-            }
-            true
+    let RebuildPullRequest { cont, oid, scheme, without_records, .. } = request;
+    let reading = Reading { target, shard: &shard, cont, oid, scheme, without_records, awaits_repair: true };
+    let more = found.is_some();
+    if let Some(found) = found {
+        fail_point!(VersionsFound, target.address().rank);
+        changes = reading.changes(found).await?;
+        assert!(changes.iter().all(|change| change.epoch <= until), "a pass has no version behind its end");
+        if request.check_only {
+            changes.clear();
         }
-        None => false,
-    };
+    }
     pass.used = target.runtime.now();
     let pass = if more { shard.passes.put(pass) } else { 0 };
-    let times = if request.with_times && !more { times(target, &shard, &request).await? } else { Vec::new() };
-    let aggregated_to = opened.vos.conflicts().aggregated_to()?;
-    let Times { written, keys_changed } = opened.vos.snapshot_times(request.oid, Epoch::MAX)?;
-    let registrations = if request.with_times && !more { opened.vos.registrations(request.oid)? } else { Vec::new() };
-    let reply = RebuildPullReply {
-        pass,
-        until,
-        aggregated_to,
-        keys_changed,
-        times,
-        registrations,
-        was_written: written != 0,
-        before_removal: opened.vos.before_removal(request.oid)?,
-    };
+    let reply = RebuildPullReply { pass, ..reading.reply(until, request.with_times && !more).await? };
     let mut answer = wire::encode(&reply)?;
     let body_len = answer.len();
     let data = changes.iter().flat_map(|change| &change.writes).map(|write| match write {
@@ -130,12 +113,17 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     Ok((wire::encode_behind(answer, &changes)?, body_len))
 }
 
+/// The most changes of one object in an answer.
+pub(super) fn changes_at_once() -> usize {
+    if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES }
+}
+
 /// See [`RebuildPullReply::times`].
-async fn times(target: &Target, shard: &PoolShard, request: &RebuildPullRequest) -> Result<Vec<Times>> {
-    let (vos, oid) = (shard.container(request.cont)?, request.oid);
+async fn times(target: &Target, shard: &PoolShard, cont: Uuid, oid: UnitOid) -> Result<Vec<Times>> {
+    let vos = shard.container(cont)?;
     let has_past = vos.has_past_times(oid)? && !planted::is(Bug::SnapshotTimesNotRebuilt);
     let snapshots =
-        if has_past { await_snapshots(target, shard.pool, &shard.history(request.cont)).await? } else { Vec::new() };
+        if has_past { await_snapshots(target, shard.pool, &shard.history(cont)).await? } else { Vec::new() };
     let (mut all, mut next) = (Vec::new(), Some(Epoch::MAX));
     while let Some(epoch) = next {
         let times = vos.snapshot_times(oid, epoch)?;
@@ -252,17 +240,37 @@ pub(super) async fn await_older_transactions(
 }
 
 /// Reads the data of versions.
-struct Reading<'a> {
-    target: &'a Rc<Target>,
-    shard: &'a Rc<PoolShard>,
-    cont: Uuid,
-    oid: UnitOid,
-    scheme: Option<Scheme>,
-    without_records: bool,
+pub(super) struct Reading<'a> {
+    pub(super) target: &'a Rc<Target>,
+    pub(super) shard: &'a Rc<PoolShard>,
+    pub(super) cont: Uuid,
+    pub(super) oid: UnitOid,
+    pub(super) scheme: Option<Scheme>,
+    pub(super) without_records: bool,
+    /// Otherwise damage is an error at once.
+    pub(super) awaits_repair: bool,
 }
 
 impl Reading<'_> {
-    async fn changes(&self, found: Changes) -> Result<Vec<RebuildChange>> {
+    /// The answer at the end of a pass.
+    pub(super) async fn reply(&self, until: Epoch, with_times: bool) -> Result<RebuildPullReply> {
+        let Reading { target, shard, cont, oid, .. } = *self;
+        let times = if with_times { times(target, shard, cont, oid).await? } else { Vec::new() };
+        let vos = shard.container(cont)?;
+        let Times { written, keys_changed } = vos.snapshot_times(oid, Epoch::MAX)?;
+        Ok(RebuildPullReply {
+            pass: 0,
+            until,
+            aggregated_to: vos.conflicts().aggregated_to()?,
+            keys_changed,
+            times,
+            registrations: if with_times { vos.registrations(oid)? } else { Vec::new() },
+            was_written: written != 0,
+            before_removal: vos.before_removal(oid)?,
+        })
+    }
+
+    pub(super) async fn changes(&self, found: Changes) -> Result<Vec<RebuildChange>> {
         let Changes { changes, data: fetch } = found;
         let mut all = Vec::with_capacity(changes.len());
         for change in changes {
@@ -286,7 +294,10 @@ impl Reading<'_> {
                 Change::Update { epoch, dkey, iod, data: index, .. } => {
                     let (target, shard, cont, oid) = (self.target, self.shard, self.cont, self.oid);
                     let source = Source { target, shard, cont, oid, dkey: &dkey, akey: &iod.akey };
-                    let Salvaged { mut data, lost } = read_or_repair(&source, &fetch, index).await?;
+                    let Salvaged { mut data, lost } = match self.awaits_repair {
+                        true => read_or_repair(&source, &fetch, index).await?,
+                        false => read(&source, &fetch, index).await?,
+                    };
                     assert_eq!(data.len() as u64, iod.data_bytes()?, "a version is sent with all of its data");
                     if self.scheme.is_none() && !lost.is_empty() {
                         return Err(Der::CSUM
@@ -341,23 +352,24 @@ fn can_wait(source: &Source<'_>) -> bool {
         && source.shard.map.health().losses.recovering(&map).next().is_none()
 }
 
-async fn read_or_repair(source: &Source<'_>, fetch: &Fetch, index: usize) -> Result<Salvaged> {
-    let read = async || {
-        let mut data = Vec::with_capacity(fetch.iods[index].places.iter().map(|place| place.len() as usize).sum());
-        let keep = |run: Run<'_>| match run {
-            Run::Bytes(bytes) => data.extend_from_slice(bytes),
-            Run::Hole(_) => {}
-        };
-        source.each_run(fetch, index, keep).await.map(|()| Salvaged { data, lost: Vec::new() })
+async fn read(source: &Source<'_>, fetch: &Fetch, index: usize) -> Result<Salvaged> {
+    let mut data = Vec::with_capacity(fetch.iods[index].places.iter().map(|place| place.len() as usize).sum());
+    let keep = |run: Run<'_>| match run {
+        Run::Bytes(bytes) => data.extend_from_slice(bytes),
+        Run::Hole(_) => {}
     };
-    match read().await {
+    source.each_run(fetch, index, keep).await.map(|()| Salvaged { data, lost: Vec::new() })
+}
+
+async fn read_or_repair(source: &Source<'_>, fetch: &Fetch, index: usize) -> Result<Salvaged> {
+    match read(source, fetch, index).await {
         Err(error) if is_bad_copy(&error) => {}
         outcome => return outcome,
     }
     let (verdict, checks) =
         (worker::await_verdict(source.target, source.shard, &source.suspect()).await, &fetch.iods[index].checks);
     if verdict != Verdict::Unrepairable || checks.kind.is_none() {
-        return read().await;
+        return read(source, fetch, index).await;
     }
     let mut all = Salvaged::default();
     let places = checks.chunks.iter().map(|chunk| chunk.stored).collect();

@@ -136,6 +136,11 @@ impl Versions {
         Versions { without_records: true, ..self }
     }
 
+    /// Whether it is known to have given all.
+    pub fn is_complete(&self) -> bool {
+        self.complete
+    }
+
     /// See [`crate::VosCont::versions`].
     pub(crate) fn advance(
         &mut self,
