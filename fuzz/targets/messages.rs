@@ -101,6 +101,8 @@ const MESSAGES: &[fn(&[u8])] = messages![
     RebuildPullReply,
     RebuildPullSmallRequest,
     PulledVersions,
+    RebuildOutlineRequest,
+    Outline,
     RebuildCellsRequest,
     TargetFullRequest,
     ObjUpdateRequest,

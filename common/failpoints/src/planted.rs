@@ -75,6 +75,8 @@ pub enum Bug {
     OneColumnRebuilt,
     /// A zone that is split off forgets the writes to its keys.
     ZoneBoundTooLow,
+    /// A returning target keeps the keys whose punch its sources have aggregated away.
+    DroppedPunchMissed,
     /// A head that has moved still takes writes.
     MovedHeadWritten,
     /// The move of a head misses what is written to it meanwhile.
@@ -153,7 +155,7 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 70] = [
+    pub const ALL: [Bug; 71] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -187,6 +189,7 @@ impl Bug {
         Bug::OneColumnAsked,
         Bug::OneColumnRebuilt,
         Bug::ZoneBoundTooLow,
+        Bug::DroppedPunchMissed,
         Bug::MovedHeadWritten,
         Bug::MoveNotValidated,
         Bug::EndNotChecked,

@@ -155,6 +155,7 @@ opcodes! {
     RebuildOffer = 72, "Target to target: [`rebuild::RebuildOfferRequest`] → (). Since version 20.";
     RebuildGather = 73, "Target to target: [`rebuild::RebuildGatherRequest`] → (), with [`rebuild::Gathered`] as the payload. Since version 20.";
     RebuildPullSmall = 111, "Target to target: [`rebuild::RebuildPullSmallRequest`] → (), with the objects as the payload. Since version 26.";
+    RebuildOutline = 112, "Target to target: [`rebuild::RebuildOutlineRequest`] → (), with a [`rebuild::Outline`] as the payload. Since version 26.";
     PoolTargetFull = 110, "Engine to pool service: [`rebuild::TargetFullRequest`] → (). Since version 22.";
     ObjPipeline = 70, "Context of the target: [`pipeline::ObjPipelineRequest`] → [`pipeline::ObjPipelineReply`].";
     ContDiff = 74, "Context of a target: [`diff::ContDiffRequest`] → [`diff::ContDiffReply`]. Since version 21, as the next.";

@@ -8,7 +8,8 @@
 //!        ── RebuildResends ───▶ every target that takes part: the clients' operations that it knows to be done
 //!        ── RebuildScan ──────▶ each of them: the objects that it is the source of for the asker
 //!        ── RebuildPullSmall ─▶ the source: all versions of many small ones
-//!        ── RebuildPull ──────▶ the source: all versions of one, a part at a time, with the epochs that they have there
+//!        ── RebuildOutline ───▶ the source of a large one that it still has: the dkeys, to find those that have changed
+//!        ── RebuildPull ──────▶ the source: the versions of one, a part at a time, with the epochs that they have there
 //!        ── RebuildCells ─────▶ others of an erasure-coded group: what they have in the same rows
 //!        ── PoolTargetRebuilt ▶ pool service: the target comes into service; if all have said so, shards are where they are to be
 //! ```
@@ -230,6 +231,8 @@ pub struct RebuildPullRequest {
     pub with_times: bool,
     /// The pass has no versions.
     pub times_only: bool,
+    /// A pass that begins has only these dkeys, and no punches of the object. Since version 26; older ones must not be sent a list.
+    pub dkeys: Option<Vec<Vec<u8>>>,
 }
 
 /// Some of an object's versions, in the order in which they are to be written. The payload is the encoded list of
@@ -252,6 +255,50 @@ pub struct RebuildPullReply {
     pub was_written: bool,
     /// Of a removed file, the epoch just before that, if the shard still has its state then ([`crate::claims`]). Since version 26.
     pub before_removal: Option<Epoch>,
+    /// When the shard last changed without getting a version of that time; 0 if it never did. Since version 26, as the next.
+    pub resynced: Epoch,
+    /// Since when the source's store records all such changes, if it does.
+    pub tracked_since: Option<Epoch>,
+}
+
+/// Asks for a page of a shard's [`Outline`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RebuildOutlineRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// The source's shard.
+    pub oid: UnitOid,
+    /// The dkey at whose place the page begins.
+    pub from: Option<Vec<u8>>,
+}
+
+/// Some dkeys of a shard, without their data.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Outline {
+    /// It shows what a copy has missed only if that was whole at this epoch, or later.
+    pub comparable_from: Epoch,
+    /// The shard's newest write.
+    pub written: Epoch,
+    /// All that are stored, also punched ones.
+    pub dkeys: Vec<DkeyOutline>,
+    /// The first dkey behind them.
+    pub next: Option<Vec<u8>>,
+}
+
+/// A dkey in an [`Outline`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DkeyOutline {
+    /// The key.
+    #[serde(with = "serde_bytes")]
+    pub key: Vec<u8>,
+    /// Its newest version or punch; 2^64-1 if it has too many akeys to be compared.
+    pub newest: Epoch,
+    /// The XXH3-64 of each stored akey.
+    pub akeys: Vec<u64>,
 }
 
 /// Asks for all versions of several objects. The answer's payload is a list of `Option<`[`PulledVersions`]`>` for the first ones, at least

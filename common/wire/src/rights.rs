@@ -43,8 +43,8 @@ impl Opcode {
             PoolTargetFull | ObjRegister | TargetGrow | TargetWidths | TargetCreateBalanced => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage
             | ContClaimsQuery => Right::Engine,
-            RebuildScan | RebuildPull | RebuildPullSmall | RebuildResends | RebuildCells | RebuildOffer
-            | RebuildGather => Right::Engine,
+            RebuildScan | RebuildPull | RebuildPullSmall | RebuildOutline | RebuildResends | RebuildCells
+            | RebuildOffer | RebuildGather => Right::Engine,
             TxPrepare | TxPrepareDelta | TxOldData | TxDecide | TxCommitted | TxStatus | TxKept => Right::Engine,
         }
     }

@@ -34,6 +34,7 @@ pub use maintenance::check::report::{CheckReport, Counts, Fault, Finding, TreePl
 pub use maintenance::diff::Between;
 pub use maintenance::discard::Discard;
 pub use maintenance::inspect::{Inspector, Item, Stored, Superblock};
+pub use maintenance::outline::{Compared, Comparison};
 pub use maintenance::rebuild_log::RebuildLog;
 pub use maintenance::repair::AkeyScan;
 pub use maintenance::scrub::{Scrub, Scrubbed, Summed};

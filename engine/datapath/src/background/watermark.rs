@@ -34,6 +34,9 @@ pub(crate) fn advance(target: &Target, shard: &PoolShard) -> Result<()> {
     let now = target.clock.now();
     let stamp = now.max(store.vos.newest_epoch()?.saturating_add(1));
     assert!(stamp > last.stamp, "the stamps of a store increase");
+    if store.vos.tracked_since()?.is_none() {
+        store.vos.track_since(stamp)?;
+    }
     store.vos.remember_epoch(stamp)?;
     // Prepared transactions are not known before the shard serves.
     let whole_until = shard.store().map_or(0, |_| shard.oldest_transaction().unwrap_or(now).min(now).saturating_sub(1));

@@ -5,8 +5,8 @@ use crate::dtx;
 use crate::files::registration;
 use crate::io::reply;
 use crate::object::diff;
-use crate::rebuild::small_objects;
 use crate::rebuild::{discovery, scan, source};
+use crate::rebuild::{small_objects, stale_dkeys};
 use crate::runtime::access;
 use crate::runtime::boxed::boxed;
 use crate::runtime::log_scope::LogScope;
@@ -126,6 +126,10 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
         }
         Some(Opcode::RebuildPullSmall) => {
             let outcome = Box::pin(small_objects::serve(target, &incoming)).await;
+            reply::reply_with_payload(target, incoming, outcome);
+        }
+        Some(Opcode::RebuildOutline) => {
+            let outcome = Box::pin(stale_dkeys::serve(target, &incoming)).await;
             reply::reply_with_payload(target, incoming, outcome);
         }
         Some(Opcode::ObjRegister) => {

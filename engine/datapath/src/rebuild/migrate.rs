@@ -4,8 +4,9 @@ use super::pace::Pace;
 use super::progress::Progress;
 use super::reconstruct::Reconstruction;
 use super::source;
+use super::stale_dkeys::{Sides, SourceShard, StaleDkeys};
 use crate::background::claims;
-use crate::dtx::out_of_line;
+use crate::dtx::{out_of_line, resume};
 use crate::repair::poison;
 use crate::runtime::budget::Budget;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -14,7 +15,7 @@ use crate::xstream::state::Target;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::ObjectLayout;
 use daos_common::placement::{Layout, ShardPlace};
-use daos_common::pool_map::PoolMap;
+use daos_common::pool_map::{PoolMap, Spared};
 use daos_common::{Der, Epoch, Error, OperationId, Result, UnitOid, pool_map};
 use daos_common::{Iod, IodKind};
 use daos_erasure::Ranges;
@@ -22,14 +23,14 @@ use daos_erasure::Stripes;
 use daos_failpoints::fail_point;
 use daos_failpoints::planted::{self, Bug};
 use daos_vos::Format;
-use daos_vos::{AkeyPath, Discard, Times};
+use daos_vos::{AkeyPath, Comparison, Discard, Times};
 use daos_vos::{Change, Registration};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::pool::RebuildProgress;
 use daos_wire::rebuild::{
-    PulledVersions, RebuildChange, RebuildCont, RebuildEntry, RebuildPullReply, RebuildPullRequest,
-    RebuildPullSmallRequest,
+    PulledVersions, RebuildChange, RebuildCont, RebuildEntry, RebuildOutlineRequest, RebuildPullReply,
+    RebuildPullRequest, RebuildPullSmallRequest,
 };
 use daos_wire::tx::{TxTarget, TxWrite};
 use futures_util::future::join_all;
@@ -57,7 +58,7 @@ const SLICE: usize = 16;
 const TIMES_BYTES: u64 = 128;
 /// The wire version of release 0.2, the first whose sources send [`RebuildPullReply::keys_changed`].
 const KEYS_CHANGED_SINCE: u16 = 21;
-/// The first wire version with [`Opcode::RebuildPullSmall`].
+/// The first wire version with [`Opcode::RebuildPullSmall`] and [`RebuildPullRequest::dkeys`].
 const BATCHES_SINCE: u16 = 26;
 
 /// One attempt at a rebuild.
@@ -66,6 +67,8 @@ pub(super) struct Rebuilding<'a> {
     pub(super) shard: &'a Rc<PoolShard>,
     pub(super) map: Arc<PoolMap>,
     pub(super) own: pool_map::Target,
+    /// [`PoolMap::gives_new_homes`].
+    pub(super) is_extending: bool,
     /// For what is made ahead.
     pub(super) room: Rc<Budget>,
     pub(super) pace: Pace,
@@ -81,6 +84,10 @@ struct Pulled<'a> {
     opened: &'a Opened,
     entry: &'a RebuildEntry,
     restore: Option<&'a Reconstruction<'a>>,
+    layout: &'a Layout,
+    sources: &'a [SourceShard],
+    /// Only these are replaced now.
+    dkeys: Option<&'a Vec<Vec<u8>>>,
 }
 
 /// What becomes of the versions that are here before those of a source.
@@ -145,7 +152,7 @@ impl Rebuilding<'_> {
         fail_point!(ObjectListed, self.own.rank, source.rank);
         let _writing = self.shard.rebuild_writes.take(1).await;
         // A full target may have aggregated since they came.
-        let mut at_hand = at_hand.filter(|versions| versions.answer.until >= self.shard.passes.aggregated_to.get());
+        let at_hand = at_hand.filter(|versions| versions.answer.until >= self.shard.passes.aggregated_to.get());
         self.shard.check_map_version(self.map.version)?;
         let layout = self.shard.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
         let is_destination =
@@ -158,33 +165,99 @@ impl Rebuilding<'_> {
         }
         let reconstruct = |stripes| Reconstruction::new((self.target, self.shard), cont, entry.own, stripes, &layout);
         let mut restore = stripes(cont, entry)?.map(reconstruct).transpose()?;
-        if at_hand.is_none() && self.has_old_copy(opened, entry)? {
-            self.check_sources(cont, entry, &layout).await?;
-        }
-        let mut sources = vec![(source, entry.source)];
+        let mut sources = vec![SourceShard { target: source, oid: entry.source }];
         if is_from_all_columns(cont, entry)?
             && let Some(restore) = &mut restore
         {
             restore.defers_parity = true;
             let columns = restore.others.iter().take(if planted::is(Bug::OneColumnRebuilt) { 1 } else { usize::MAX });
             sources = columns
-                .map(|it| (TxTarget { rank: it.rank, target: it.index }, UnitOid { shard: it.shard, ..entry.source }))
+                .map(|it| SourceShard {
+                    target: TxTarget { rank: it.rank, target: it.index },
+                    oid: UnitOid { shard: it.shard, ..entry.source },
+                })
                 .collect();
         }
-        let (object, mut ends) = (Pulled { cont, opened, entry, restore: restore.as_ref() }, Vec::new());
-        for (source, oid) in sources {
-            let answer = self
-                .replay(object, source, oid, if ends.is_empty() { Old::Discard } else { Old::Keep }, at_hand.take())
-                .await?;
-            ends.push(Replayed { source, answer });
+        let object =
+            Pulled { cont, opened, entry, restore: restore.as_ref(), layout: &layout, sources: &sources, dkeys: None };
+        let progress = self.shard.rebuilt.get();
+        self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
+        let ends = match if at_hand.is_none() { Box::pin(self.replace_stale_dkeys(object)).await? } else { None } {
+            Some(ends) => ends,
+            None => self.replace(object, at_hand).await?,
+        };
+        self.finish(object, &ends).await
+    }
+
+    /// The epoch up to which the copy here has all writes.
+    pub(super) fn whole_until(&self, opened: &Opened, entry: &RebuildEntry) -> Epoch {
+        // An extension gives a target shards that it never had, so an object here may be only a part of one. The pool service clears
+        // `whole_until` of those that are out when it ends.
+        if entry.blank || self.is_extending { 0 } else { self.own.whole_until.min(resume::abandoned_since(opened)) }
+    }
+
+    /// Brings the old copy up to date. `None`: it has to be replaced as a whole.
+    async fn replace_stale_dkeys(&self, object: Pulled<'_>) -> Result<Option<Vec<Replayed>>> {
+        let Pulled { cont, opened, entry, layout, sources, .. } = object;
+        let (vos, own, whole_until) = (&opened.vos, &made_of(cont, entry)?, self.whole_until(opened, entry));
+        let is_torn = own.iter().any(|oid| vos.rebuild_log().is_torn(*oid) != Ok(false));
+        // After a loss, the sources may have a history that doesn't continue the one here.
+        let has_lost = !matches!(self.shard.map.lost_groups(cont.cont), Ok(None));
+        if whole_until == 0 || is_torn || has_lost || !self.has_old_copy(opened, entry)? {
+            return Ok(None);
         }
-        if let Some(restore) = restore.as_ref().filter(|it| it.defers_parity) {
+        let comparison = Comparison { order: entry.own.oid.dkey_order(), whole_until, is_replica: layout.needed == 1 };
+        let sides =
+            Sides { target: self.target, vos, progress: self.progress, own, sources, comparison, timeout: TIMEOUT };
+        let (pool, map_version) = (self.shard.pool, self.map.version);
+        let mut stale = StaleDkeys::new(
+            sides,
+            RebuildOutlineRequest { pool, cont: cont.cont, map_version, oid: entry.source, from: None },
+        );
+        while let Some(dkeys) = stale.next_batch().await? {
+            let ends = self.replace(Pulled { dkeys: Some(&dkeys), ..object }, None).await?;
+            self.forget_notes(opened, own).await?;
+            if stale.is_done() {
+                if self.own.spared != Spared::None {
+                    self.verify_old_versions(cont, own).await?;
+                }
+                return Ok(Some(ends));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Discards the versions here, and writes those of the sources.
+    async fn replace(&self, object: Pulled<'_>, mut at_hand: Option<Versions>) -> Result<Vec<Replayed>> {
+        let (Pulled { cont, opened, entry, restore, sources, .. }, mut ends) = (object, Vec::new());
+        if at_hand.is_none() && self.has_old_copy(opened, entry)? {
+            self.check_sources(object).await?;
+        }
+        for &SourceShard { target: source, oid } in sources {
+            let old = if ends.is_empty() { Old::Discard } else { Old::Keep };
+            ends.push(Replayed { source, answer: self.replay(object, source, oid, old, at_hand.take()).await? });
+        }
+        if let Some(restore) = restore.filter(|it| it.defers_parity) {
             self.encode(object, restore, ends.iter().map(|end| end.answer.until).fold(0, Epoch::max)).await?;
         }
-        if let Some(restore) = &restore {
+        if let Some(restore) = restore {
             Box::pin(claims::note_aggregated(self.target, self.shard, cont.cont, restore.aggregated_to.get())).await?;
         }
-        self.finish(object, &ends).await
+        Ok(ends)
+    }
+
+    /// Keeps a later attempt from trusting the old versions of some objects.
+    pub(super) async fn note_torn(&self, opened: &Opened, objects: &[UnitOid]) -> Result<()> {
+        if self.own.whole_until == 0 {
+            return Ok(());
+        }
+        let _room = self.shard.store()?.admit(0).await?;
+        opened.vos.rebuild_log().note_torn(objects)
+    }
+
+    pub(super) async fn forget_notes(&self, opened: &Opened, objects: &[UnitOid]) -> Result<()> {
+        let _room = self.shard.store()?.admit(0).await?;
+        opened.vos.rebuild_log().forget(objects)
     }
 
     /// Writes all versions that one source has; its last answer.
@@ -196,11 +269,13 @@ impl Rebuilding<'_> {
         old: Old,
         at_hand: Option<Versions>,
     ) -> Result<RebuildPullReply> {
-        let Pulled { cont, opened, entry, restore } = object;
-        let with_times = self.shard.store()?.vos.format() >= Format::V9;
-        let (request, without_records) =
-            (RebuildPullRequest { with_times, ..self.request(cont, oid) }, restore.is_some());
-        let ask = |pass| self.ask_versions(source, RebuildPullRequest { pass, without_records, ..request });
+        let Pulled { cont, opened, entry, restore, dkeys, .. } = object;
+        let (with_times, without_records) = (self.shard.store()?.vos.format() >= Format::V9, restore.is_some());
+        let request = || RebuildPullRequest { with_times, ..self.request(cont, oid) };
+        let ask = |pass| {
+            let dkeys = dkeys.filter(|_| pass == 0).cloned();
+            self.ask_versions(source, RebuildPullRequest { pass, without_records, dkeys, ..request() })
+        };
         let mut versions = if let Some(versions) = at_hand { versions } else { ask(0).await? };
         let (until, own) = (versions.answer.until, entry.own);
         tracing::debug!("target {}: {entry:?} is rebuilt from {source:?}, up to {until}", self.target.index);
@@ -216,12 +291,12 @@ impl Rebuilding<'_> {
         history.forget_passes();
         history.note_written(until);
         if old == Old::Discard {
-            for oid in made_of(cont, entry)? {
-                self.remove(opened, oid, until).await?;
+            let objects = made_of(cont, entry)?;
+            self.note_torn(opened, &objects).await?;
+            for oid in objects {
+                self.discard(opened, Discard::object(oid, until).of_dkeys(dkeys.cloned())).await?;
             }
             fail_point!(OldVersionsDropped, self.own.rank, source.rank);
-            let progress = self.shard.rebuilt.get();
-            self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
         }
         loop {
             let Versions { answer, changes } = versions;
@@ -243,7 +318,7 @@ impl Rebuilding<'_> {
                 // A write since then may have taken a dkey for new that had not arrived yet. The source knows better.
                 if !answer.times.is_empty() && opened.vos.keys_changed(own)? > until {
                     return Ok(self
-                        .ask_versions(source, RebuildPullRequest { times_only: true, ..request })
+                        .ask_versions(source, RebuildPullRequest { times_only: true, ..request() })
                         .await?
                         .answer);
                 }
@@ -257,8 +332,11 @@ impl Rebuilding<'_> {
     /// Makes the parity of all changes up to an epoch that the shard has here.
     async fn encode(&self, object: Pulled<'_>, restore: &Reconstruction<'_>, until: Epoch) -> Result<()> {
         let Pulled { cont, opened, entry, .. } = object;
-        let (mut pass, mut done, mut array) =
-            (daos_vos::Versions::new(entry.own, until).without_records(), HashSet::new(), None);
+        let (mut pass, mut done, mut array) = (
+            daos_vos::Versions::new(entry.own, until).of_dkeys(object.dkeys.cloned()).without_records(),
+            HashSet::new(),
+            None,
+        );
         while let Some(found) = opened.vos.versions(&mut pass, AHEAD_BYTES, AHEAD)? {
             let mut wanted = Vec::new();
             for change in found.changes {
@@ -289,16 +367,21 @@ impl Rebuilding<'_> {
     }
 
     /// Gives a rebuilt shard the times and registrations of its sources, and notes that it is whole.
-    async fn finish(&self, Pulled { cont, opened, entry, restore }: Pulled<'_>, ends: &[Replayed]) -> Result<()> {
-        let _room =
-            self.shard.store()?.admit(ends.iter().map(|end| end.answer.times.len() as u64 * TIMES_BYTES).sum()).await?;
+    async fn finish(&self, Pulled { cont, opened, entry, restore, .. }: Pulled<'_>, ends: &[Replayed]) -> Result<()> {
+        let store = self.shard.store()?;
+        let _room = store.admit(ends.iter().map(|end| end.answer.times.len() as u64 * TIMES_BYTES).sum()).await?;
         let (objects, changed) = (made_of(cont, entry)?, entry.changed);
         for Replayed { source, answer: end } in ends {
+            // What the source hasn't recorded isn't known here either.
+            if store.vos.tracked_since()?.is_some() {
+                store.vos.track_since(end.tracked_since.unwrap_or(end.until))?;
+            }
             // A home that was never written has no times.
             if !end.times.is_empty() || end.registrations.is_empty() {
                 let is_told = end.keys_changed != 0 || self.target.peers.knows_to_speak(*source, KEYS_CHANGED_SINCE);
                 let times = Times {
                     changed,
+                    resynced: end.resynced,
                     keys_changed: is_told.then_some(end.keys_changed),
                     until: end.until,
                     // Older sources show that only by their times.
@@ -330,16 +413,21 @@ impl Rebuilding<'_> {
     /// Verifies a shard that needs no rebuild, before the spare that has a copy of it drops that.
     pub(super) async fn check_kept(&self, cont: &RebuildCont, opened: &Opened, entry: &RebuildEntry) -> Result<()> {
         let objects = made_of(cont, entry)?;
-        for oid in &objects {
+        self.verify_old_versions(cont, &objects).await?;
+        self.progress.object_done();
+        let _room = self.shard.store()?.admit(0).await?;
+        self.note_whole(opened, &objects)
+    }
+
+    async fn verify_old_versions(&self, cont: &RebuildCont, objects: &[UnitOid]) -> Result<()> {
+        for oid in objects {
             let mut pass = daos_vos::Versions::new(*oid, self.own.whole_until);
             while source::check_next(self.target, self.shard, cont.cont, *oid, &mut pass).await? {
                 self.progress.step();
                 self.pace.keep(self.target).await;
             }
         }
-        self.progress.object_done();
-        let _room = self.shard.store()?.admit(0).await?;
-        self.note_whole(opened, &objects)
+        Ok(())
     }
 
     fn note_whole(&self, opened: &Opened, objects: &[UnitOid]) -> Result<()> {
@@ -348,7 +436,7 @@ impl Rebuilding<'_> {
             return Ok(());
         }
         match opened.vos.rebuild_log().note_rebuilt(objects, self.map.made_at) {
-            Err(error) if error.code() == Der::NOSPACE => return Ok(()),
+            Err(error) if error.code() == Der::NOSPACE => return opened.vos.rebuild_log().forget(objects),
             noted => noted?,
         }
         let noted = opened.vos.rebuild_log().rebuilt_until(objects)?;
@@ -362,13 +450,18 @@ impl Rebuilding<'_> {
     }
 
     /// Has the group verify an object before the old copy is discarded here: their repair may need it.
-    async fn check_sources(&self, cont: &RebuildCont, entry: &RebuildEntry, layout: &Layout) -> Result<()> {
+    async fn check_sources(&self, Pulled { cont, entry, layout, dkeys, .. }: Pulled<'_>) -> Result<()> {
         let check = async |place: &ShardPlace| {
             let (to, oid) =
                 (TxTarget { rank: place.rank, target: place.index }, UnitOid { shard: place.shard, ..entry.own });
             let has_parity = layout.needed > 1 && place.shard % layout.group_size >= layout.needed;
             for oid in [oid].into_iter().chain(has_parity.then(|| oid.parity())) {
                 let mut request = RebuildPullRequest { check_only: true, ..self.request(cont, oid) };
+                if dkeys.is_some() && !self.target.peers.knows_to_speak(to, BATCHES_SINCE) {
+                    // Its answer tells its version.
+                    self.ask_versions(to, RebuildPullRequest { times_only: true, ..request.clone() }).await?;
+                }
+                request.dkeys = dkeys.filter(|_| self.target.peers.knows_to_speak(to, BATCHES_SINCE)).cloned();
                 loop {
                     request.pass = self.ask_versions(to, request.clone()).await?.answer.pass;
                     if request.pass == 0 {
@@ -397,6 +490,7 @@ impl Rebuilding<'_> {
             check_only: false,
             with_times: false,
             times_only: false,
+            dkeys: None,
         }
     }
 
@@ -468,9 +562,7 @@ impl Rebuilding<'_> {
         Ok(())
     }
 
-    /// Removes what an object has that is not later than `until`.
-    pub(super) async fn remove(&self, opened: &Opened, oid: UnitOid, until: Epoch) -> Result<()> {
-        let mut pass = Discard::object(oid, until);
+    pub(super) async fn discard(&self, opened: &Opened, mut pass: Discard) -> Result<()> {
         loop {
             let room = self.shard.store()?.admit(0).await?;
             if opened.vos.discard(&mut pass, SLICE)? {

@@ -12,4 +12,5 @@ pub mod scan;
 pub(crate) mod small_objects;
 pub mod source;
 mod space;
+pub(crate) mod stale_dkeys;
 pub mod too_wide;

@@ -1,8 +1,8 @@
 //! Rebuild, the pulling side: a target that is reintegrated, or gets shards of others, pulls them from the surviving replicas.
 //!
-//! `daos_wire::rebuild` has the protocol. An object that its source hasn't changed since this target failed is kept. Otherwise all
-//! versions up to the source's epoch are discarded and written again with their original epochs. That is idempotent, so after any error
-//! the rebuild starts over.
+//! `daos_wire::rebuild` has the protocol. An object that its source hasn't changed since this target failed is kept, and so are the
+//! unchanged dkeys of a large one. Otherwise all versions up to the source's epoch are discarded and written again with their original
+//! epochs. That is idempotent, so after any error the rebuild starts over.
 //!
 //! It skips finished objects. With each one, VOS durably logs the epoch at which the pool map of its rebuild was made
 //! ([`daos_vos::RebuildLog`]). The invariants:
@@ -39,6 +39,7 @@ use daos_common::pool_map::{ComponentState, Spared, Wanted};
 use daos_common::{Der, Epoch, Result, UnitOid, pool_map};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
+use daos_vos::Discard;
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::pool::RebuildProgress;
@@ -173,7 +174,17 @@ async fn attempt(
         return Some((Ok(()), changed));
     }
     let (room, pace, full) = (Budget::new(AHEAD_BYTES), Pace::new(&target), OnceCell::new());
-    let rebuilding = Rebuilding { target: &target, shard: &shard, map, own, room, pace, progress, full };
+    let rebuilding = Rebuilding {
+        target: &target,
+        shard: &shard,
+        is_extending: map.gives_new_homes(),
+        map,
+        own,
+        room,
+        pace,
+        progress,
+        full,
+    };
     let work = async {
         done.relief.free_space(&target, &shard, &rebuilding.map).await;
         let outcome = rebuilding.run(done).await;
@@ -488,15 +499,8 @@ impl Rebuilding<'_> {
         done: &mut Rebuilt,
     ) -> Result<Vec<RebuildEntry>> {
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
-        // An extension gives a target shards that it never had, so an object here may be only a part of one. The pool service clears
-        // `whole_until` of those that are out when it ends.
-        let is_extending = self.map.gives_new_homes();
         for entry in entries {
-            let before = match entry.blank || is_extending {
-                true => 0,
-                false => self.own.whole_until.min(resume::abandoned_since(opened)),
-            };
-            let is_unchanged = entry.changed <= before && opened.vos.has_object(entry.own)?;
+            let is_unchanged = entry.changed <= self.whole_until(opened, &entry) && opened.vos.has_object(entry.own)?;
             // An unchanged shard is never discarded: after an interruption its rest would pass for all of it. Nor is it noted as whole
             // while another data shard may still list a change.
             let is_left_alone = is_unchanged && (self.own.spared == Spared::None || is_from_all_columns(cont, &entry)?);
@@ -543,7 +547,9 @@ impl Rebuilding<'_> {
                 let is_rebuilt = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
                 if has_source && is_rebuilt {
                     let _writing = self.shard.rebuild_writes.take(1).await;
-                    self.remove(opened, *oid, listings.epoch).await?;
+                    self.note_torn(opened, &[*oid]).await?;
+                    self.discard(opened, Discard::object(*oid, listings.epoch)).await?;
+                    self.forget_notes(opened, &[*oid]).await?;
                 }
             }
             if objects.len() < LOOK {

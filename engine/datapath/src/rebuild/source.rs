@@ -72,7 +72,7 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
                 target.lock_waiters.wait_while(&opened.dtx.locks, blocks).await?;
             }
             let (cont, oid, used) = (request.cont, request.oid, target.runtime.now());
-            let versions = Versions::new(oid, until);
+            let versions = Versions::new(oid, until).of_dkeys(request.dkeys.clone());
             let versions = if request.without_records { versions.without_records() } else { versions };
             Pass { cont, oid, versions, until, used }
         }
@@ -267,6 +267,8 @@ impl Reading<'_> {
             registrations: if with_times { vos.registrations(oid)? } else { Vec::new() },
             was_written: written != 0,
             before_removal: vos.before_removal(oid)?,
+            resynced: vos.resynced(oid)?,
+            tracked_since: shard.store()?.vos.tracked_since()?,
         })
     }
 

@@ -72,7 +72,7 @@ impl VosCont {
                 }
             }
             tx.touch(oid, None);
-            times::note_resync(&mut tx, &self.cont, &mut object, Hlc(changed.max(since)))?;
+            times::note_change(&mut tx, &self.cont, &mut object, Hlc(changed.max(since)))?;
             object.store(&mut tx)?;
             tx.commit()
         })

@@ -5,16 +5,18 @@
 //! | 0 | tree of containers | tree of marks (`marks`) |
 //! | 1 | first destroyed container | tree of fragments (`fragments`) |
 //! | 2 | 0 | flags; bit 0: all records are migrated |
-//! | 3 | 0 | 0 |
+//! | 3 | 0 | [`tracked_since`]; release 0.3 ignores it, and writes 0 |
 
 use super::btree::{Entry, Tree, Words};
 use crate::media::address::Addr;
+use crate::media::arena::Arena;
 use crate::media::arena::format::{MIGRATED, ROOT, ROOT_EXTENSION};
 use crate::media::bytes::{Mem, damaged};
 use crate::media::record;
 use crate::media::scatter::Fragment;
 use crate::media::tx::Tx;
 use crate::media::version::Hlc;
+use crate::types::Format;
 use daos_common::Result;
 use daos_common::reach::Reach;
 use uuid::Uuid;
@@ -43,6 +45,12 @@ pub(crate) struct RootExtension {
     pub(crate) marks: Tree<Mark>,
     pub(crate) fragments: Tree<Fragment>,
     pub(crate) is_migrated: bool,
+    pub(crate) tracked_since: Option<Hlc>,
+}
+
+/// See [`crate::VosPool::tracked_since`].
+pub(crate) fn tracked_since(mem: &Arena) -> Result<Option<Hlc>> {
+    Ok(if mem.layout().format < Format::V9 { None } else { RootExtension::read(mem)?.tracked_since })
 }
 
 impl RootExtension {
@@ -52,17 +60,22 @@ impl RootExtension {
     }
 
     pub(crate) fn read(mem: &impl Mem) -> Result<RootExtension> {
-        let [marks, fragments, flags, _] = record::read(mem, ROOT_EXTENSION)?;
+        let [marks, fragments, flags, tracked_since] = record::read(mem, ROOT_EXTENSION)?;
         Ok(RootExtension {
             marks: Tree::decode(marks),
             fragments: Tree::decode(fragments),
             is_migrated: flags & MIGRATED != 0,
+            tracked_since: (tracked_since != 0).then_some(Hlc(tracked_since)),
         })
     }
 
     pub(crate) fn store(&mut self, tx: &mut Tx<'_>) -> Result<()> {
-        let words =
-            [self.marks.persist(tx)?, self.fragments.persist(tx)?, if self.is_migrated { MIGRATED } else { 0 }, 0];
+        let words = [
+            self.marks.persist(tx)?,
+            self.fragments.persist(tx)?,
+            if self.is_migrated { MIGRATED } else { 0 },
+            self.tracked_since.unwrap_or_default().0,
+        ];
         tx.set_record(ROOT_EXTENSION, words)
     }
 }

@@ -31,6 +31,7 @@ pub struct Discard {
     /// What goes.
     epochs: RangeInclusive<Hlc>,
     of: Of,
+    only: Option<Vec<Vec<u8>>>,
     begun: bool,
     walk: Walk<()>,
 }
@@ -56,14 +57,26 @@ impl Discard {
         // If `after` is the last epoch of all, no object is looked into.
         let (epochs, of) =
             (Hlc(after.saturating_add(1))..=Hlc::MAX, Of::Container { last: Hlc(after), keep, now: Hlc(now) });
-        Discard { epochs, of, begun: false, walk: Walk::default() }
+        Discard { epochs, of, only: None, begun: false, walk: Walk::default() }
     }
 
     /// A pass that drops all versions of one object at or before `until`, and with `Epoch::MAX` the object. Others may be written
     /// meanwhile, also later versions of this one. But nobody reads it, or asks what has changed, since what was hidden may
     /// show for a while; and aggregation does not go beyond `until`.
     pub fn object(oid: UnitOid, until: Epoch) -> Discard {
-        Discard { epochs: Hlc::MIN..=Hlc(until), of: Of::One(oid), begun: false, walk: Walk::at_object(oid) }
+        Discard {
+            epochs: Hlc::MIN..=Hlc(until),
+            of: Of::One(oid),
+            only: None,
+            begun: false,
+            walk: Walk::at_object(oid),
+        }
+    }
+
+    /// With a list, a pass over one object drops only the versions of those dkeys. The object keeps its punches and times.
+    pub fn of_dkeys(self, only: Option<Vec<Vec<u8>>>) -> Discard {
+        assert!(matches!(self.of, Of::One(_)), "dkeys are those of one object");
+        Discard { only, ..self }
     }
 
     /// One step, in one local transaction; `true` at the end.
@@ -78,7 +91,7 @@ impl Discard {
             match self.of {
                 // A transaction that has read what goes now must not be told that nothing has changed.
                 Of::Container { now, .. } => cont.raise_aggregated_to(&mut tx, newest.max(now))?,
-                Of::One(oid) => rebuild_log::forget(&mut tx, cont, oid)?,
+                Of::One(oid) => rebuild_log::forget_whole(&mut tx, cont, oid)?,
             }
         }
         let is_complete = self.advance(&mut tx, cont, &mut walk)?;
@@ -103,8 +116,8 @@ impl Discard {
             return object.store_retention(tx, Retention::Released).map(|()| false);
         }
         let dkeys = &mut objects.below;
-        let Some(mut dkey) = dkeys.any_dkey(tx, &object)? else {
-            objects.leave_if(self.finish_object(tx, cont, object)?);
+        let Some(mut dkey) = dkeys.listed_dkey(tx, &object, self.only.as_deref())? else {
+            objects.leave_if(self.only.is_some() || self.finish_object(tx, cont, object)?);
             return Ok(false);
         };
         let account = dkey.account(cont);
@@ -172,9 +185,11 @@ impl Discard {
             // Last, since a pass that begins again skips an object with the snapshot's time.
             if let Of::Container { last, now, .. } = self.of
                 && is_done
-                && times::has_past_times(&object)
             {
-                times::roll_back(tx, cont, &mut object, last, now)?;
+                match times::has_past_times(&object) {
+                    true => times::roll_back(tx, cont, &mut object, last, now)?,
+                    false => times::note_resync(tx, cont, &mut object, now)?,
+                }
             }
             return object.store(tx).map(|()| is_done);
         }

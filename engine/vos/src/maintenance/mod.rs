@@ -6,6 +6,7 @@ pub(crate) mod diff;
 pub(crate) mod discard;
 pub(crate) mod gc;
 pub(crate) mod inspect;
+pub(crate) mod outline;
 pub(crate) mod rebuild_log;
 pub(crate) mod repair;
 pub(crate) mod scrub;

@@ -94,6 +94,7 @@ pub struct Versions {
     until: Hlc,
     punches: Descent,
     dkeys: Level<InDkey>,
+    only: Option<Vec<Vec<u8>>>,
     without_records: bool,
     complete: bool,
 }
@@ -128,12 +129,17 @@ impl Versions {
     /// A pass over what was written to an object at or before `until`.
     pub fn new(oid: UnitOid, until: Epoch) -> Versions {
         let (punches, dkeys) = Default::default();
-        Versions { oid, until: Hlc(until), punches, dkeys, without_records: false, complete: false }
+        Versions { oid, until: Hlc(until), punches, dkeys, only: None, without_records: false, complete: false }
     }
 
     /// Gives extents as if their data were with other shards: then they take no room.
     pub fn without_records(self) -> Versions {
         Versions { without_records: true, ..self }
+    }
+
+    /// With a list, gives only those dkeys, and not the punches of the object.
+    pub fn of_dkeys(self, only: Option<Vec<Vec<u8>>>) -> Versions {
+        Versions { only, ..self }
     }
 
     /// Whether it is known to have given all.
@@ -172,10 +178,10 @@ impl Versions {
             self.complete = true;
             return Ok(());
         };
-        if batch.add_punch(&object.punches, &mut self.punches, &[])? {
+        if self.only.is_none() && batch.add_punch(&object.punches, &mut self.punches, &[])? {
             return Ok(());
         }
-        let Some(dkey) = self.dkeys.any_dkey(mem, &object)? else {
+        let Some(dkey) = self.dkeys.listed_dkey(mem, &object, self.only.as_deref())? else {
             self.complete = true;
             return Ok(());
         };

@@ -41,6 +41,8 @@ struct SavedKey {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Level<T> {
     key: Option<SavedKey>,
+    /// In place of the key, if the walk is over a list.
+    index: usize,
     is_done: bool,
     pub(crate) below: T,
 }
@@ -133,6 +135,25 @@ impl<T: Default> Level<T> {
     /// The current or next dkey.
     pub(crate) fn any_dkey(&mut self, mem: &impl Mem, object: &Object) -> Result<Option<AtDkey>> {
         Ok(if let Next::At(at) = self.dkey(mem, object, |_| Ok(false))? { Some(at) } else { None })
+    }
+
+    /// As [`Level::any_dkey`], but only of those in a list, if there is one. It has to be the same in each step.
+    pub(crate) fn listed_dkey(
+        &mut self,
+        mem: &impl Mem,
+        object: &Object,
+        list: Option<&[Vec<u8>]>,
+    ) -> Result<Option<AtDkey>> {
+        let Some(list) = list else { return self.any_dkey(mem, object) };
+        while let Some(key) = list.get(self.index) {
+            if !self.is_done
+                && let Some(found) = AtDkey::find(mem, *object, key)?
+            {
+                return Ok(Some(found));
+            }
+            *self = Level { index: self.index + 1, ..Level::default() };
+        }
+        Ok(None)
     }
 
     /// The current or next akey.

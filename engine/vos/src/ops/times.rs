@@ -31,6 +31,8 @@ const SEARCHED_DKEYS_MAX: usize = 16 * 1024;
 pub struct Times {
     /// When it last changed, as [`crate::VosCont::objects`] tells.
     pub changed: Epoch,
+    /// As [`crate::VosCont::resynced`] tells.
+    pub resynced: Epoch,
     /// Its newest change to the set of dkeys, which is 0 if there was none; `None` if the source doesn't record that.
     pub keys_changed: Option<Epoch>,
     /// They account for all writes up to this epoch.
@@ -106,7 +108,16 @@ pub(crate) fn merge(
     Ok(())
 }
 
-/// Has rebuild take an object for changed at an epoch. Since format 9 that leaves its times alone.
+/// As [`note_resync`], for a change that leaves the versions as they are.
+///
+/// # Errors
+/// `NOSPACE`; `DF_INVAL`.
+pub(crate) fn note_change(tx: &mut Tx<'_>, cont: &ContState, object: &mut Object, epoch: Hlc) -> Result<()> {
+    tx.note_epoch(epoch);
+    if epoch > object.written { note_resync(tx, cont, object, epoch) } else { Ok(()) }
+}
+
+/// Has rebuild take all of an object for changed at an epoch. Since format 9 that leaves its times alone.
 ///
 /// # Errors
 /// `NOSPACE`; `DF_INVAL`.
@@ -115,7 +126,7 @@ pub(crate) fn note_resync(tx: &mut Tx<'_>, cont: &ContState, object: &mut Object
     if tx.format() < Format::V9 {
         return merge(tx, cont, object, ObjectTimes { written: epoch.0, keys_changed: 0 }, Hlc::MIN);
     }
-    if epoch > changed(tx, object)? {
+    if epoch > resynced(tx, object)? {
         object.marks(MarkKind::Resynced).remove_some(tx, Hlc::MIN..=epoch)?;
         object.add_mark(tx, MarkKind::Resynced, epoch)?;
     }
@@ -149,7 +160,12 @@ pub(crate) fn roll_back(tx: &mut Tx<'_>, cont: &ContState, object: &mut Object, 
 /// # Errors
 /// `DF_INVAL`.
 pub(crate) fn changed(mem: &impl Mem, object: &Object) -> Result<Hlc> {
-    Ok(object.mark_at(mem, MarkKind::Resynced, Hlc::MAX)?.unwrap_or_default().max(object.written))
+    Ok(resynced(mem, object)?.max(object.written))
+}
+
+/// See [`crate::VosCont::resynced`].
+pub(crate) fn resynced(mem: &impl Mem, object: &Object) -> Result<Hlc> {
+    Ok(object.mark_at(mem, MarkKind::Resynced, Hlc::MAX)?.unwrap_or_default())
 }
 
 /// See [`crate::VosCont::snapshot_times`].
@@ -230,7 +246,8 @@ pub(crate) fn adopt(
         // This target may not know the source's snapshots yet.
         merge(tx, cont, &mut object, *times, if index == 0 { cont.snapshot_bound.get() } else { Hlc::MAX })?;
     }
-    note_resync(tx, cont, &mut object, Hlc(source.changed))?;
+    note_resync(tx, cont, &mut object, Hlc(source.resynced))?;
+    note_change(tx, cont, &mut object, Hlc(source.changed))?;
     object.stores_times = !history.is_empty() && tx.format() >= Format::V9;
     tx.note_epoch(object.written);
     object.store(tx)

@@ -38,6 +38,9 @@ fn notes_go_before_the_data() {
     assert!(!cont.discard(&mut pass, 1).unwrap());
     assert_eq!([until(7), until(8)], [None, Some(NOTED)]);
     while !cont.discard(&mut pass, 1).unwrap() {}
+    cont.rebuild_log().note_torn(&[object(9)]).unwrap();
+    while !cont.discard(&mut Discard::object(object(9), 15), 100).unwrap() {}
+    assert_eq!((until(9), cont.rebuild_log().is_torn(object(9))), (None, Ok(true)));
     // One without data may have a note, too.
     cont.rebuild_log().note_rebuilt(&[object(400)], NOTED).unwrap();
     while !cont.discard(&mut Discard::object(object(400), Epoch::MAX), 1).unwrap() {}

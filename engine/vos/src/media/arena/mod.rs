@@ -234,7 +234,7 @@ impl Arena {
         }
         self.store(layout.root_off(), &record::encode([0; 4]))?;
         if layout.format >= Format::V9 {
-            self.store(format::ROOT_EXTENSION.get(), &record::encode([0, 0, format::MIGRATED, 0]))?;
+            self.store(format::ROOT_EXTENSION.get(), &record::encode([0, 0, format::MIGRATED, 1]))?;
         }
         self.format_log()?;
         self.flush(0, layout.data_off)?;

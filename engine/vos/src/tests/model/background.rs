@@ -23,7 +23,7 @@ impl Run {
     }
 
     /// Listings, sizes, holes and bytes at an epoch, a line for each akey.
-    fn contents(&self, epoch: Epoch) -> Vec<String> {
+    pub(super) fn contents(&self, epoch: Epoch) -> Vec<String> {
         let mut lines =
             vec![format!("{:?}", self.cont.list(self.oids[0], epoch, &ListKind::Objects, &[], &[], 100, 0))];
         for &oid in &self.oids {
@@ -54,7 +54,7 @@ impl Run {
     }
 
     /// An object whose last change was its punch has no times.
-    fn times(&self, epoch: Epoch) -> Vec<Option<(Epoch, Epoch)>> {
+    pub(super) fn times(&self, epoch: Epoch) -> Vec<Option<(Epoch, Epoch)>> {
         let times = |oid: &UnitOid| {
             let (times, punched) = (
                 self.cont.snapshot_times(*oid, epoch).unwrap(),
@@ -75,7 +75,7 @@ impl Run {
         sums.into_iter().chain(elsewhere.then_some(TxWrite::Elsewhere)).chain([update]).collect()
     }
 
-    fn random_writes(&mut self) -> Vec<TxWrite> {
+    pub(super) fn random_writes(&mut self) -> Vec<TxWrite> {
         let oid = self.oid();
         let (dkey, akey) = (self.key(oid.oid.dkey_order(), 3), self.key(oid.oid.akey_order(), oid.oid.lo % 3 + 1));
         let punch = |dkeys, akeys| vec![TxWrite::Punch { oid, dkeys, akeys, flags: 0 }];
@@ -100,7 +100,12 @@ impl Run {
     }
 
     /// Carries out the writes of one descriptor, with its data on the tier for its size.
-    fn store(&mut self, epoch: Epoch, mut writes: Vec<TxWrite>, mut space: crate::OutOfLine) -> Result<(), Der> {
+    pub(super) fn store(
+        &mut self,
+        epoch: Epoch,
+        mut writes: Vec<TxWrite>,
+        mut space: crate::OutOfLine,
+    ) -> Result<(), Der> {
         if let Some(TxWrite::Update { iods, data, .. }) = writes.last_mut()
             && !data.is_empty()
         {
@@ -115,34 +120,42 @@ impl Run {
 
     fn rebuild_from(&mut self, source: &Run, until: Epoch, snapshots: &[Epoch]) {
         for (oid, changed) in source.cont.objects(None, 100).unwrap() {
-            let mut pass = Versions::new(oid, until);
-            while let Some(found) = source.cont.versions(&mut pass, 20_000, 5).unwrap() {
-                for change in found.changes {
-                    let (epoch, writes) = match change {
-                        Change::Punch { epoch, dkey, akey } => (
-                            epoch,
-                            vec![TxWrite::Punch {
-                                oid,
-                                dkeys: Vec::from_iter(dkey),
-                                akeys: Vec::from_iter(akey),
-                                flags: 0,
-                            }],
-                        ),
-                        Change::Update { epoch, dkey, iod, data, elsewhere } => {
-                            let bytes =
-                                found.data.iods[data].places.iter().flat_map(|place| source.read(&found.data, *place));
-                            (epoch, self.update_of(oid, &dkey, iod, bytes.collect(), elsewhere))
-                        }
-                    };
-                    self.store(epoch, writes, self.cont.rebuild_space()).unwrap();
-                }
-            }
-            let history = Vec::from_iter(
-                [Epoch::MAX].iter().chain(snapshots).map(|at| source.cont.snapshot_times(oid, *at).unwrap()),
-            );
-            let times = Times { changed, keys_changed: Some(history[0].keys_changed), until, was_written: true };
-            self.cont.take_history(oid, times, &history).unwrap();
+            self.replay(source, oid, Versions::new(oid, until));
+            self.take_times(source, oid, changed, until, snapshots);
         }
+    }
+
+    pub(super) fn replay(&mut self, source: &Run, oid: UnitOid, mut pass: Versions) {
+        while let Some(found) = source.cont.versions(&mut pass, 20_000, 5).unwrap() {
+            for change in found.changes {
+                let (epoch, writes) = match change {
+                    Change::Punch { epoch, dkey, akey } => (
+                        epoch,
+                        vec![TxWrite::Punch {
+                            oid,
+                            dkeys: Vec::from_iter(dkey),
+                            akeys: Vec::from_iter(akey),
+                            flags: 0,
+                        }],
+                    ),
+                    Change::Update { epoch, dkey, iod, data, elsewhere } => {
+                        let bytes =
+                            found.data.iods[data].places.iter().flat_map(|place| source.read(&found.data, *place));
+                        (epoch, self.update_of(oid, &dkey, iod, bytes.collect(), elsewhere))
+                    }
+                };
+                self.store(epoch, writes, self.cont.rebuild_space()).unwrap();
+            }
+        }
+    }
+
+    pub(super) fn take_times(&self, source: &Run, oid: UnitOid, changed: Epoch, until: Epoch, snapshots: &[Epoch]) {
+        let resynced = source.cont.resynced(oid).unwrap();
+        let history = Vec::from_iter(
+            [Epoch::MAX].iter().chain(snapshots).map(|at| source.cont.snapshot_times(oid, *at).unwrap()),
+        );
+        let times = Times { changed, resynced, keys_changed: Some(history[0].keys_changed), until, was_written: true };
+        self.cont.take_history(oid, times, &history).unwrap();
     }
 }
 

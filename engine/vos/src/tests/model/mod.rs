@@ -3,6 +3,7 @@
 //! `SEED` replays a run, `VOS_STEPS` lengthens it.
 
 mod background;
+mod catch_up;
 mod removal;
 mod state;
 mod tx;
