@@ -91,7 +91,7 @@ LAYERS = {
     "sim/src": (
         "device disk files ledger management register service_store ssd enclosure host os world admin client "
         "observe growth verdict fault_matrix run disk_faults leases losses service_faults skew background "
-        "returns lives"
+        "backups returns lives"
     ),
     "compat-tests/src/models": "random c array kv object pipeline posix",
 }

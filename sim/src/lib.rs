@@ -22,6 +22,7 @@
 //! | [`run`] | what happens to a world under a seed |
 //! | [`losses`] | the same with ranks that stay dead, and whether the pool heals |
 //! | [`returns`] | a group that loses too many shards, and gets them back |
+//! | [`backups`] | whether incremental backups find all changes |
 //! | [`skew`] | transactions beside an engine whose time is ahead |
 //! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
 //! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
@@ -33,6 +34,7 @@
 
 mod admin;
 pub mod background;
+pub mod backups;
 pub mod client;
 pub mod device;
 pub mod disk;

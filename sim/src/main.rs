@@ -232,6 +232,7 @@ const OF_BACKGROUND: &[Bug] = &[
     Bug::ReachDroppedEarly,
     Bug::ExistingNotRegistered,
     Bug::OneColumnRebuilt,
+    Bug::DroppedPunchMissed,
 ];
 
 /// Bugs that let a cache be out of date.
@@ -263,6 +264,7 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     let (kind, run): (_, &dyn Fn(_, _) -> _) = match bug {
         Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce => ("--lasting, ", &losses::tell_alone),
         Bug::LastOneIsEnough => ("returns, ", &returns::tell_alone),
+        Bug::ZoneBoundTooLow => ("backups, ", &daos_sim::backups::tell_alone),
         Bug::NoUncertaintyWindow => ("skew, ", &skew::tell_alone),
         _ if OF_DISKS.contains(&bug) => ("--disks, ", &disk_faults::tell_alone),
         _ if OF_SERVICES.contains(&bug) => ("--services, ", &service_faults::tell_alone),

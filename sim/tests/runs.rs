@@ -127,6 +127,15 @@ fn background_work_is_invisible() {
     }
 }
 
+/// Aim: incremental backups miss no object, and a bound that is too low shows.
+#[test]
+fn backups_find_all_changes() {
+    let violations = |bug| daos_sim::backups::tell_alone(1, bug).expect("a world").violations;
+    assert_eq!(violations(None), Vec::<String>::new());
+    #[cfg(feature = "planted")]
+    assert!(!violations(Some(daos_failpoints::planted::Bug::ZoneBoundTooLow)).is_empty());
+}
+
 /// Aim: each fail point is reached, and a fault there does no harm. `make sim-crossings` tries every fault at each.
 #[cfg(feature = "planted")]
 #[test]

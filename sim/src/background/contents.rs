@@ -8,7 +8,7 @@ use daos_client::object::handle::OPEN_RW;
 use daos_client::read::list::KeyList;
 use daos_client::{Array, Object, UserMemory, View};
 use daos_common::oclass::ObjectClass;
-use daos_common::{Der, Iod, IodKind, ObjectId, Recx, Result};
+use daos_common::{Der, Epoch, Iod, IodKind, ObjectId, Recx, Result};
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore};
 use std::collections::BTreeMap;
@@ -151,6 +151,24 @@ impl<'a> Contents<'a> {
         // SAFETY: `bytes` outlives the operation, which is awaited here.
         let memory = unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) };
         object.update(context, View::Newest, 0, dkey.into(), vec![iod].into(), &[memory]).await
+    }
+
+    /// The bytes that the files should have.
+    pub(super) fn model(&self) -> Vec<Vec<u8>> {
+        self.files.iter().map(|file| file.bytes.clone()).collect()
+    }
+
+    pub(super) fn restore_model(&mut self, model: Vec<Vec<u8>>) {
+        self.files.iter_mut().zip(model).for_each(|(file, bytes)| file.bytes = bytes);
+    }
+
+    /// That all replicas and all parity agree at an epoch; 0: now.
+    pub(super) async fn verify(&self, epoch: Epoch) -> Result<()> {
+        for (file, directory) in self.files.iter().zip(&self.directories) {
+            file.array.object().verify(&self.client.context, epoch).await?;
+            directory.verify(&self.client.context, epoch).await?;
+        }
+        Ok(())
     }
 
     /// That the files had the bytes of the model.

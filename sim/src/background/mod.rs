@@ -2,6 +2,8 @@
 //!
 //! In each round a client changes objects and takes snapshots, and records all that it can see of them. Then the system works by itself,
 //! and the client must see the same. Under every third seed the pool begins with the older format, and is upgraded while ranks lose power.
+//!
+//! In the last rounds a rank misses some changes, which the others may roll back or aggregate. All shards are compared after each round.
 
 mod contents;
 
@@ -44,6 +46,7 @@ enum Work {
     Restart,
     Rebuild,
     Upgrade,
+    Absence,
 }
 
 /// Runs a seed in a thread of its own, with a planted bug if there is to be one.
@@ -65,6 +68,7 @@ fn tell(seed: u64) -> Result<Outcome> {
     let mut rounds = vec![Work::Aggregation, Work::Aggregation, Work::Restart, Work::Rebuild];
     rounds.extend(is_old.then_some(Work::Upgrade));
     rounds.shuffle(&mut random);
+    rounds.extend([Work::Absence; 2]);
     let mut outcome = Outcome::default();
     world.tell_managed(async {
         for rank in 0..RANKS {
@@ -122,7 +126,7 @@ struct Run<'a> {
 impl Run<'_> {
     async fn round(&mut self, work: Work) -> Result<()> {
         self.change().await?;
-        let seen = self.contents.observe(View::Newest).await?;
+        let mut seen = self.contents.observe(View::Newest).await?;
         self.contents.check_bytes(&seen)?;
         let rank = self.random.random_range(0..RANKS);
         match work {
@@ -138,25 +142,90 @@ impl Run<'_> {
                 self.want(rank, Wanted::In).await?;
             }
             Work::Upgrade => self.upgrade(rank).await?,
+            Work::Absence => seen = Box::pin(self.absence(rank)).await?,
         }
         self.await_pool(|pool| pool.disabled_targets == 0 && self.world.all_serve(POOL)).await?;
         Box::pin(self.files.verify(&self.client.volume()?)).await?;
+        for epoch in self.snapshots.iter().map(|snapshot| snapshot.epoch).chain([0]) {
+            Box::pin(self.contents.verify(epoch)).await?;
+        }
         self.compare(&seen).await
+    }
+
+    /// Has a rank miss some changes and return; what the client saw before its return.
+    async fn absence(&mut self, rank: u32) -> Result<Observation> {
+        let Client { container, context, .. } = self.client;
+        if self.random.random() {
+            // Only then can aggregation drop the punch of an older key.
+            for Snapshot { epoch, .. } in std::mem::take(&mut self.snapshots) {
+                container.destroy_snapshots(context, epoch, epoch).await?;
+            }
+        }
+        let way_back = match self.random.random_ratio(1, 4) {
+            true => Some((self.snapshot().await?, self.contents.model())),
+            false => None,
+        };
+        self.change_a_little().await?;
+        self.world.sleep(Duration::from_secs(self.random.random_range(0..40))).await;
+        self.world.keep_down(rank, true);
+        self.world.cut_power(rank, &mut self.random)?;
+        self.await_query(|pool| pool.disabled_targets > 0).await?;
+        self.change_a_little().await?;
+        if let Some((epoch, model)) = way_back {
+            self.roll_back(epoch).await?;
+            self.contents.restore_model(model);
+        } else if self.random.random_ratio(1, 4) {
+            self.snapshot().await?;
+        }
+        self.change_a_little().await?;
+        // Long enough for spares to be rebuilt, and then aggregated.
+        self.world.sleep(AGGREGATED_AFTER * 2 * self.random.random_range(0..2)).await;
+        let seen = self.contents.observe(View::Newest).await?;
+        self.contents.check_bytes(&seen)?;
+        // These objects then count as large.
+        daos_failpoints::take_small_steps(self.random.random_ratio(3, 4));
+        self.world.keep_down(rank, false);
+        self.want(rank, Wanted::In).await?;
+        Ok(seen)
+    }
+
+    async fn roll_back(&mut self, snapshot: Epoch) -> Result<()> {
+        let Client { container, context, .. } = self.client;
+        // A rollback wants the only handle.
+        if !Arc::ptr_eq(&self.container, container) {
+            self.container.close(context).await?;
+        }
+        // A target that waits for a prepared transaction ends its slice by the clock, which stands still within a task here.
+        daos_failpoints::take_small_steps(true);
+        container.rollback(context, snapshot).await?;
+        daos_failpoints::take_small_steps(false);
+        if !Arc::ptr_eq(&self.container, container) {
+            self.reopen().await?;
+        }
+        Ok(())
+    }
+
+    /// Leaves some dkeys of most objects as they are.
+    async fn change_a_little(&mut self) -> Result<()> {
+        for _ in 0..self.random.random_range(0..12) {
+            self.contents.change(&mut self.random).await?;
+        }
+        Ok(())
+    }
+
+    async fn snapshot(&mut self) -> Result<Epoch> {
+        let seen = self.contents.observe(View::Newest).await?;
+        let epoch = self.client.container.create_snapshot(&self.client.context, String::new()).await?;
+        let seen = if self.is_old { seen.without_times() } else { seen };
+        self.snapshots.push(Snapshot { epoch, files: self.files.modelled(), seen });
+        Ok(epoch)
     }
 
     async fn change(&mut self) -> Result<()> {
         let Client { container, context, .. } = self.client;
         for _ in 0..CHANGES {
             match self.random.random_range(0..80) {
-                0..2 => {
-                    let seen = self.contents.observe(View::Newest).await?;
-                    let epoch = container.create_snapshot(context, String::new()).await?;
-                    self.snapshots.push(Snapshot {
-                        epoch,
-                        files: self.files.modelled(),
-                        seen: if self.is_old { seen.without_times() } else { seen },
-                    });
-                }
+                0..2 => _ = self.snapshot().await?,
                 2 if !self.snapshots.is_empty() => {
                     let epoch = self.snapshots.remove(self.random.random_range(0..self.snapshots.len())).epoch;
                     container.destroy_snapshots(context, epoch, epoch).await?;
@@ -199,6 +268,10 @@ impl Run<'_> {
         fault.and(done.map_err(|why| Der::TIMEDOUT.err(why)))?;
         self.is_old = false;
         self.await_pool(|pool| u64::from(pool.pool_layout_ver) == POOL_VERSION).await?;
+        self.reopen().await
+    }
+
+    async fn reopen(&mut self) -> Result<()> {
         let (pool, name) = (self.container.pool(), ContName::Uuid(self.container.uuid()));
         self.container = Container::open(&self.client.context, pool, name, flags::OPEN_RW).await?.container;
         Ok(())
@@ -209,9 +282,13 @@ impl Run<'_> {
         let is_rebuilt = |pool: &PoolQueryResp| {
             pool.rebuild.is_some_and(|it| it.state() != pool_rebuild_status::State::Busy && !it.degraded)
         };
+        self.await_query(|pool| is_rebuilt(pool) && holds(pool)).await
+    }
+
+    async fn await_query(&self, holds: impl Fn(&PoolQueryResp) -> bool) -> Result<()> {
         for _ in 0..WAIT_MAX_S {
             self.world.sleep(Duration::from_secs(1)).await;
-            if self.world.query_pool(POOL).await.is_some_and(|pool| is_rebuilt(&pool) && holds(&pool)) {
+            if self.world.query_pool(POOL).await.is_some_and(|pool| holds(&pool)) {
                 return Ok(());
             }
         }

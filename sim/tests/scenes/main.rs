@@ -17,6 +17,7 @@ mod places;
 mod reach;
 mod reading;
 mod rebuild;
+mod rebuild_costs;
 mod repair;
 mod scale;
 mod service_store;
