@@ -389,31 +389,36 @@ fn check_replaceable(dfs: &Dfs, tx: TxRef, moved: &Inode, replaced: &Inode) -> R
     }
 }
 
-/// Removes what is below a directory, deepest first, with a stack of our own: depth is the user's choice.
+/// A directory that [`remove_contents`] has entered.
+struct Emptying {
+    object: Object,
+    anchor: Anchor,
+    /// Listed, and not removed yet.
+    entries: Vec<(Vec<u8>, Inode)>,
+}
+
+/// Removes what is below a directory, deepest first, with a stack of our own: depth is the user's choice. Each directory is listed once,
+/// unless others add to it.
 fn remove_contents(dfs: &Dfs, top: ObjectId) -> Result<()> {
-    let mut pending = vec![Object::open(dfs.cont, top, ObjectMode::ReadWrite)?];
-    while let Some(object) = pending.last() {
-        let mut anchor = Anchor::default();
-        let mut child = None;
-        'listing: while !anchor.is_eof() {
-            for (name, inode) in list(dfs.cont, NO_TX, object, &EVERYTHING, &mut anchor, 32, &mut 0)? {
-                // Directories are seldom empty.
-                let seen = Some(inode).filter(|inode| inode.kind() != libc::S_IFDIR);
-                match remove_entry(dfs, object, &name, seen, |_| Ok(())) {
-                    Ok(Removed::Whole(_)) | Err(Errno(libc::ENOENT)) => {}
-                    Ok(Removed::Not(oid)) => {
-                        child = Some(Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?);
-                        break 'listing;
-                    }
-                    Err(error) => return Err(error),
-                }
+    let enter = |oid| {
+        let opened = Object::open(dfs.cont, oid, ObjectMode::ReadWrite);
+        opened.map(|object| Emptying { object, anchor: Anchor::default(), entries: Vec::new() })
+    };
+    let mut path = vec![enter(top)?];
+    while let Some(Emptying { object, anchor, entries }) = path.last_mut() {
+        let Some((name, inode)) = entries.last() else {
+            match anchor.is_eof() {
+                true => drop(path.pop()),
+                false => *entries = list(dfs.cont, NO_TX, object, &EVERYTHING, anchor, 32, &mut 0)?,
             }
-        }
-        match child {
-            Some(directory) => pending.push(directory),
-            None => {
-                pending.pop();
-            }
+            continue;
+        };
+        // Directories are seldom empty.
+        let seen = (inode.kind() != libc::S_IFDIR).then(|| inode.clone());
+        match remove_entry(dfs, object, name, seen, |_| Ok(())) {
+            Ok(Removed::Whole(_)) | Err(Errno(libc::ENOENT)) => drop(entries.pop()),
+            Ok(Removed::Not(oid)) => path.push(enter(oid)?),
+            Err(error) => return Err(error),
         }
     }
     Ok(())
