@@ -65,7 +65,8 @@ LAYERS = {
     ),
     "bindings/src": (
         "failure host akey_values prop servers together dfuse descriptors pool container info acl attrs "
-        "object snapshot transaction array backup dfs filter kv object_table records values aio cache files "
+        "object snapshot transaction array backup dfs filter kv object_table temporary_snapshot "
+        "records values aio cache files "
         "lost transfer layout serving"
     ),
     "libdfs/interception/src": (

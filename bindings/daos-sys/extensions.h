@@ -180,6 +180,10 @@ daos_cont_forget_losses(daos_handle_t coh, const daos_obj_id_t *oid);
 int
 daos_file_is_split(daos_handle_t coh, daos_obj_id_t oid, bool *is_split);
 
+/** As daos_cont_scan_objects(), of the files for which daos_file_is_split() gives true or fails. */
+int
+daos_cont_scan_split(daos_handle_t coh, daos_epoch_t epoch, void (*visit)(daos_obj_id_t oid, void *arg), void *arg);
+
 /** Drops that data, and keeps what others read of the file. It needs a handle that is open exclusively. */
 int
 daos_file_mend_split(daos_handle_t coh, daos_obj_id_t oid);

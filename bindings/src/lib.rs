@@ -32,6 +32,7 @@ mod servers;
 #[doc(hidden)]
 pub mod serving;
 mod snapshot;
+mod temporary_snapshot;
 mod together;
 mod transaction;
 mod transfer;
@@ -62,6 +63,8 @@ pub use prop::PropList;
 pub use records::Run;
 pub use servers::{Fault, ServerVersion, ping, server_version, set_fault};
 pub use snapshot::{AtSnapshot, Snapshot};
+#[doc(hidden)]
+pub use temporary_snapshot::TemporarySnapshot;
 pub use transaction::{NO_TX, Transaction, TxMode, TxRef, is_transaction, read_epoch};
 pub use transfer::{Buffers, Event, Transfer};
 

@@ -1,13 +1,13 @@
 //! Lost data: functions for libdfs and the tools.
 
-use crate::c::Out;
+use crate::c::{Out, null};
 use crate::failure::answer;
 use crate::handles::CONTAINERS;
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RO, OPEN_RW, OPEN_SALVAGE};
 use daos_client::{Object, View, block_on};
 use daos_common::ObjectId;
 use daos_sys::{daos_handle_t, daos_obj_id_t};
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 
 const _: () = assert!(daos_sys::DAOS_OO_SALVAGE == OPEN_SALVAGE);
 
@@ -44,6 +44,20 @@ daos_export::export! { Der;
             let oid = ObjectId { lo: oid.lo, hi: oid.hi };
             let file = Object::open(&CONTAINERS.get(coh.cookie)?, oid, OPEN_RO | OPEN_NEVER_PUNCHED)?;
             block_on(|context| async move { file.is_split(&context).await }).map(|found| place.set(found))
+        }))
+    }
+
+    fn daos_cont_scan_split(
+        coh: daos_handle_t,
+        epoch: u64,
+        visit: Option<unsafe extern "C" fn(daos_obj_id_t, *mut c_void)>,
+        arg: *mut c_void,
+    ) -> c_int {
+        answer(visit.ok_or_else(|| null("visit")).and_then(|visit| {
+            let container = CONTAINERS.get(coh.cookie)?;
+            // SAFETY: the caller's function, with the caller's argument.
+            let tell = move |oid: ObjectId| unsafe { visit(daos_obj_id_t { lo: oid.lo, hi: oid.hi }, arg) };
+            block_on(|context| async move { container.scan_split(&context, epoch, tell).await })
         }))
     }
 

@@ -13,14 +13,14 @@ use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
 use daos_common::head::{self, CELLS_AKEY, FIRST_DKEY};
 use daos_common::reach::Reach;
-use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
+use daos_common::{Der, Epoch, Iod, IodKind, Key, ObjectId, Recx, Result, flags};
 use daos_wire::object::{ObjHeader, ObjQueryManyReply, ObjQueryManyRequest, Summary};
 use daos_wire::refusal::Refusal;
 use daos_wire::tx::TxTarget;
 use daos_wire::{Opcode, decode, encode};
 use futures_util::{StreamExt, stream};
 use smallvec::smallvec;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -86,6 +86,7 @@ pub async fn prefetch_entries(directory: &Object, context: &Rc<Context>, names: 
 }
 
 /// A shard that is asked about the array at some index.
+#[derive(Clone)]
 struct Asked<'a> {
     index: usize,
     part: &'a Object,
@@ -174,9 +175,41 @@ pub(super) async fn stat_together(
     indexes: Vec<usize>,
     stats: &mut [Option<ArrayStat>],
 ) -> Vec<usize> {
-    let (mut by_target, mut moved) = (BTreeMap::<_, Vec<Asked>>::new(), Vec::new());
-    for index in indexes {
-        let object = arrays[index].object();
+    let objects = indexes.into_iter().map(|index| (index, &**arrays[index].object()));
+    let mut moved = Vec::new();
+    for (Asked { index, part, header }, summary) in query_together(context, view, epoch, objects).await {
+        match summary {
+            Summary::Found(end) if part.is_whole_answer(&end) => stats[index] = Some(arrays[index].told(*end)),
+            Summary::Found(end) => part.note_reach(end.reach),
+            Summary::Moved => {
+                arrays[index].object().note_promoted(view, header.map_version);
+                moved.push(index);
+            }
+            Summary::Untold => {}
+        }
+    }
+    moved
+}
+
+/// Those of some files whose heads say at once that they have moved.
+pub(super) async fn moved_heads(context: &Rc<Context>, files: &[Arc<Object>]) -> BTreeSet<ObjectId> {
+    let answers = query_together(context, &View::Newest, 0, files.iter().map(Arc::as_ref).enumerate()).await;
+    answers
+        .iter()
+        .filter(|(_, summary)| matches!(summary, Summary::Moved))
+        .map(|(asked, _)| files[asked.index].oid)
+        .collect()
+}
+
+/// Asks the head or the home of some objects, many in one RPC. Not all are answered.
+async fn query_together<'a>(
+    context: &Rc<Context>,
+    view: &View,
+    epoch: Epoch,
+    objects: impl Iterator<Item = (usize, &'a Object)>,
+) -> Vec<(Asked<'a>, Summary)> {
+    let mut by_target = BTreeMap::<_, Vec<Asked>>::new();
+    for (index, object) in objects {
         let part = object.assumed_part(view);
         if let Some((to, header)) = home_shard(part, epoch).filter(|_| object.knows_reach()) {
             by_target.entry((to, header.cont_handle, header.map_version)).or_default().push(Asked {
@@ -190,20 +223,8 @@ pub(super) async fn stat_together(
         .iter()
         .flat_map(|((to, ..), all)| all.chunks(ObjQueryManyRequest::SHARDS_MAX).map(move |some| (*to, some)));
     let asking = batches.map(async |(to, some)| (some, query_many(context, to, some).await.unwrap_or_default()));
-    for (some, summaries) in stream::iter(asking).buffer_unordered(CONCURRENT_SHARDS).collect::<Vec<_>>().await {
-        for (Asked { index, part, header }, summary) in some.iter().zip(summaries) {
-            match summary {
-                Summary::Found(end) if part.is_whole_answer(&end) => stats[*index] = Some(arrays[*index].told(*end)),
-                Summary::Found(end) => part.note_reach(end.reach),
-                Summary::Moved => {
-                    arrays[*index].object().note_promoted(view, header.map_version);
-                    moved.push(*index);
-                }
-                Summary::Untold => {}
-            }
-        }
-    }
-    moved
+    let answers = stream::iter(asking).buffer_unordered(CONCURRENT_SHARDS).collect::<Vec<_>>().await;
+    answers.into_iter().flat_map(|(some, summaries)| some.iter().cloned().zip(summaries)).collect()
 }
 
 /// A shard of an object's home that can tell its size and time by itself.

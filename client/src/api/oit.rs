@@ -123,6 +123,21 @@ impl Container {
         epoch: Epoch,
         mut visit: impl AsyncFnMut(Vec<ObjectId>) -> Result<()>,
     ) -> Result<()> {
+        let files = async |parts: Vec<ObjectId>| {
+            let mut files = Vec::from_iter(parts.into_iter().map(ObjectId::file));
+            files.dedup();
+            visit(files).await
+        };
+        self.scan_parts(context, epoch, files).await
+    }
+
+    /// As [`Container::scan_objects`], but the head of a file comes under its own ID.
+    pub(super) async fn scan_parts(
+        &self,
+        context: &Rc<Context>,
+        epoch: Epoch,
+        mut visit: impl AsyncFnMut(Vec<ObjectId>) -> Result<()>,
+    ) -> Result<()> {
         'scan: loop {
             let map = self.pool.map();
             for target in map.targets.iter().filter(|target| target.is_placed() && target.state.in_service()) {
@@ -137,7 +152,7 @@ impl Container {
                     };
                     // Shards of one object stand together.
                     let is_new = |oid: &ObjectId| !oid.is_oit() && before.replace(*oid) != Some(*oid);
-                    visit(units.into_iter().map(|unit| unit.oid.file()).filter(is_new).collect()).await?;
+                    visit(units.into_iter().map(|unit| unit.oid).filter(is_new).collect()).await?;
                     anchor = (!reply.eof).then_some(reply.anchor);
                 }
             }

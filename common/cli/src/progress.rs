@@ -39,6 +39,21 @@ impl Meter {
         Meter::with_template(message, quiet, "{spinner} {wide_msg} {pos} objects, {per_sec}")
     }
 
+    /// The same where their number is known, with the time that is left.
+    pub fn of_total(message: impl Into<String>, quiet: bool) -> Meter {
+        Meter::with_template(message, quiet, "{spinner} {wide_msg} {pos} of {len} objects, about {eta} left")
+    }
+
+    /// Shows how many objects are done, of about how many.
+    pub fn show_part(&self, count: u64, total: u64) {
+        if let Some(bar) = &self.0 {
+            if bar.length() != Some(total.max(count)) {
+                bar.set_length(total.max(count));
+            }
+            bar.set_position(count);
+        }
+    }
+
     fn with_template(message: impl Into<String>, quiet: bool, template: &str) -> Meter {
         if quiet || !std::io::stderr().is_terminal() {
             return Meter(None);

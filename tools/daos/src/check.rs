@@ -2,10 +2,10 @@
 
 use crate::{Tool, names};
 use daos_api::check_errno;
-use daos_cli::Outcome;
+use daos_cli::{Meter, Outcome};
 use daos_common::{Der, Result};
 use daos_dfs::admin::check;
-use daos_dfs::admin::check::{Found, Wanted};
+use daos_dfs::admin::check::{Found, Progress, Wanted};
 use daos_dfs::errno::Errno;
 use daos_tool::cli::{CheckFlag, ContArgs};
 use serde_json::json;
@@ -27,10 +27,13 @@ impl Tool {
         }
         let handle = self.connect(&pool, true)?;
         let (mut text, mut lines) = (String::new(), Vec::new());
-        let found = check::check(handle.as_ref(), &cont, &wanted, &mut |line| {
+        let meter = Meter::of_total(format!("checking {cont}"), self.json);
+        let show = &mut |Progress { entries, objects }| meter.show_part(entries, objects);
+        let say = &mut |line| {
             let _ = writeln!(text, "{line}");
             lines.push(line);
-        });
+        };
+        let found = check::check_with_progress(handle.as_ref(), &cont, &wanted, say, show);
         let found = found.map_err(|error| failure(error, &cont))?;
         let _ = writeln!(text, "{found}");
         let json = json!({
@@ -71,7 +74,7 @@ impl Tool {
 }
 
 fn failure(Errno(number): Errno, cont: &str) -> daos_common::Error {
-    if let Some(cause) = Errno(number).cause().filter(|cause| cause.code() == Der::DATA_LOSS) {
+    if let Some(cause) = Errno(number).cause().filter(|cause| matches!(cause.code(), Der::DATA_LOSS | Der::IO)) {
         return cause.at(format!("container {cont}"));
     }
     let error = check_errno(number, &format!("container {cont}")).err();

@@ -1,12 +1,15 @@
 //! File system check: finds leaked objects, wrong link counts and split files, and gathers statistics.
 //!
-//! A crash between the steps of a change in a relaxed mount leaves objects without a name. They are found by marking, in a
-//! table of all objects, what the directories lead to. Cost: a message for every few hundred entries and up to three for
-//! every object; memory for the ids of all directories and of the files with several names.
+//! A crash between the steps of a change in a relaxed mount leaves objects without a name. They are those that the targets list and no
+//! directory leads to. Nothing is written to find them.
+//!
+//! Cost: a message for each directory, for every few hundred entries or shards, and for each file with hard links. Memory grows only with
+//! the damage that is found.
 //!
 //! A damaged object is reported, and the check goes on. Where names may be missing, what has none is never removed.
 
-use super::damage::Finding;
+use super::damage::{Depth, Finding};
+use super::inventory::{Inventory, LinkedFile};
 use super::{damage, split};
 use crate::errno::{Errno, Result};
 use crate::inode::links;
@@ -16,9 +19,9 @@ use crate::layout::ids::TYPE_LOCKS;
 use crate::layout::superblock::MODE_BALANCED;
 use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::Node;
-use crate::ops::tree::{BATCH, walk};
-use crate::ops::{lookup, open};
-use daos_api::{Anchor, Array, Container, NO_TX, Object, ObjectMode, ObjectTable, PoolRef};
+use crate::ops::tree::{BATCH, Batch, Walk};
+use crate::ops::{attr, lookup, open};
+use daos_api::{Anchor, Container, NO_TX, Object, ObjectMode, PoolRef, TemporarySnapshot};
 use daos_common::{Der, ObjectId, flags};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
@@ -95,6 +98,29 @@ impl fmt::Display for Found {
 /// EINVAL: remove and relink together, or no POSIX container; EBUSY: open elsewhere; EPERM; EEXIST: the directory is
 /// there; what the calls give.
 pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(String)) -> Result<Found> {
+    check_with_progress(pool, name, wanted, say, &mut drop)
+}
+
+/// How far a check is.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// Entries that it has looked at.
+    pub entries: u64,
+    /// Objects of the container. Most entries have one, but not those that are empty.
+    pub objects: u64,
+}
+
+/// As [`check`], and calls `show` after each entry.
+///
+/// # Errors
+/// As [`check`].
+pub fn check_with_progress(
+    pool: PoolRef,
+    name: &str,
+    wanted: &Wanted,
+    say: &mut dyn FnMut(String),
+    show: &mut dyn FnMut(Progress),
+) -> Result<Found> {
     if wanted.remove && wanted.relink {
         return Errno::err(libc::EINVAL);
     }
@@ -103,20 +129,28 @@ pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(Str
     let losses = cont.as_ref().losses()?;
     let has_losses = losses.recorded.is_some() || losses.is_pending;
     if has_losses {
-        // Only such a handle gets a table of the objects that are left.
+        // Only such a handle gets a list of the objects that are left.
         drop(cont);
         cont = Container::open(pool, name, bits | flags::OPEN_FORCE as u32)?;
     }
     let dfs = Dfs::mount(pool, cont.as_ref(), libc::O_RDWR | MODE_BALANCED as i32, u64::MAX)?;
-    let table = ObjectTable::new(cont.as_ref())?;
-    let (found, names, reported) = Default::default();
+    let snapshot = TemporarySnapshot::new(cont.as_ref())?;
+    let (mut inventory, mut may_be_split) = (Inventory::of(&snapshot)?, HashSet::new());
+    snapshot.each_split_file(&mut |oid| {
+        may_be_split.insert(oid);
+        Ok(())
+    })?;
+    let (found, reported) = Default::default();
     let mut check = Check {
         dfs: &dfs,
-        table,
+        snapshot,
+        objects: inventory.unmarked()?.count()?,
+        inventory,
+        may_be_split,
         wanted,
         say,
+        show,
         found,
-        names,
         reported,
         has_losses,
         has_unlisted: false,
@@ -125,7 +159,7 @@ pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(Str
     };
     check.mark(dfs.super_oid, damage::SUPERBLOCK)?;
     check.mark(dfs.root.oid, b"/")?;
-    check.mark_below(dfs.root.oid, b"/")?;
+    check.mark_below(dfs.root.oid, b"/", Depth::Tree)?;
     if wanted.relink && !check.has_unlisted {
         check.relink()?;
     } else {
@@ -138,12 +172,14 @@ pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(Str
 
 struct Check<'a> {
     dfs: &'a Dfs,
-    table: ObjectTable,
+    snapshot: TemporarySnapshot,
+    objects: u64,
+    inventory: Inventory,
+    may_be_split: HashSet<ObjectId>,
     wanted: &'a Wanted,
     say: &'a mut dyn FnMut(String),
+    show: &'a mut dyn FnMut(Progress),
     found: Found,
-    /// Files with several names: their entry, and how many were found.
-    names: HashMap<ObjectId, (Inode, u32)>,
     /// The damaged objects.
     reported: HashSet<ObjectId>,
     /// The container has a loss record.
@@ -159,18 +195,15 @@ struct Check<'a> {
 impl Check<'_> {
     /// Marks an object as one that a name leads to, and examines it.
     fn mark(&mut self, oid: ObjectId, path: &[u8]) -> Result<()> {
-        // The table lacks an object that is wholly lost.
-        if self.table.mark(oid)? || self.has_losses {
-            self.examine(oid, path)?;
-        }
-        Ok(())
+        self.inventory.mark(oid)?;
+        self.examine(oid, path)
     }
 
     /// Asks whether an object has lost data, and compares its replicas if that is wanted.
     fn examine(&mut self, oid: ObjectId, path: &[u8]) -> Result<()> {
         let mut finding = if self.has_losses { Finding::probe(self.dfs.cont, oid, NO_TX, path)? } else { None };
         if finding.is_none() && self.wanted.verify {
-            finding = Finding::verify(self.dfs.cont, oid, self.table.epoch(), path)?;
+            finding = Finding::verify(self.dfs.cont, oid, self.snapshot.epoch(), path)?;
         }
         finding.into_iter().for_each(|finding| self.report(finding));
         Ok(())
@@ -189,25 +222,25 @@ impl Check<'_> {
         !self.has_losses && !self.has_unlisted
     }
 
-    /// Marks all that is below a directory.
-    fn mark_below(&mut self, top: ObjectId, top_path: &[u8]) -> Result<()> {
+    /// Marks what is below a directory.
+    fn mark_below(&mut self, top: ObjectId, top_path: &[u8], depth: Depth) -> Result<()> {
         let dfs = self.dfs;
-        let unlisted = damage::walk_paths(dfs, top, top_path, &mut |path, inode| {
+        let unlisted = damage::walk_paths(dfs, top, top_path, depth, &mut |parent, path, inode| {
             self.found.entries += 1;
-            if inode.has_location_record() && self.table.mark(dfs.lock_table_oid(inode.oid))? {
-                self.examine(dfs.lock_table_oid(inode.oid), path)?;
+            (self.show)(Progress { entries: self.found.entries, objects: self.objects });
+            if inode.has_location_record() {
+                let locks = dfs.lock_table_oid(inode.oid);
+                // Most files have none, and what doesn't exist may count as lost.
+                if self.has_losses { self.inventory.mark(locks)? } else { self.mark(locks, path)? }
             }
             if let Some(shared) = inode.shared() {
-                let (_, count) = self.names.entry(shared).or_insert_with(|| (inode.clone(), 0));
-                *count += 1;
-                if *count > 1 {
-                    return Ok(());
-                }
+                let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+                self.inventory.add_name(shared, parent, name, inode)?;
                 self.mark(shared, path)?;
             }
             match damage::own_object(inode) {
                 Some(oid) => self.mark(oid, path).and_then(|()| self.look_for_split(inode, path)),
-                None => Ok(self.table.mark(inode.oid).map(drop)?),
+                None => Ok(self.inventory.mark(inode.oid)?),
             }
         })?;
         self.has_unlisted |= !unlisted.is_empty();
@@ -217,7 +250,7 @@ impl Check<'_> {
 
     fn look_for_split(&mut self, entry: &Inode, path: &[u8]) -> Result<()> {
         let oid = entry.oid;
-        if entry.kind() != libc::S_IFREG || self.reported.contains(&oid) || self.split.contains_key(&oid) {
+        if entry.kind() != libc::S_IFREG || self.reported.contains(&oid) || !self.may_be_split.remove(&oid) {
             return Ok(());
         }
         match self.dfs.cont.is_split(oid) {
@@ -246,7 +279,8 @@ impl Check<'_> {
 
     /// Compares the numbers of names.
     fn count_names(&mut self) -> Result<()> {
-        for (shared, (entry, count)) in std::mem::take(&mut self.names) {
+        let mut files = self.inventory.linked_files()?;
+        while let Some(LinkedFile { shared, entry, count }) = files.pop()? {
             let says = match links::resolve(self.dfs, NO_TX, entry.clone()) {
                 Ok(inode) => inode.map(|inode| inode.links()),
                 Err(errno) => {
@@ -294,25 +328,30 @@ impl Check<'_> {
         })
     }
 
+    /// The shared inode that an object without a mark holds.
+    fn shared_inode_in(&self, oid: ObjectId) -> Result<Option<Inode>> {
+        let has_none = is_file(oid) || (self.has_losses && self.dfs.cont.has_lost(oid, NO_TX)?);
+        if has_none { Ok(None) } else { links::shared_inode_in(self.dfs, oid) }
+    }
+
     /// Gives names to what has no mark and is not below something else without a mark.
     fn relink(&mut self) -> Result<()> {
+        // Their subdirectories have no mark either, so each name is counted once.
+        self.each_unmarked(|check, oid| match is_file(oid) || check.shared_inode_in(oid)?.is_some() {
+            true => Ok(()),
+            false => check.mark_below(oid, format!("{oid}/").as_bytes(), Depth::Entries),
+        })?;
         let mut inodes: HashMap<ObjectId, Inode> = HashMap::new();
         self.each_unmarked(|check, oid| {
-            if is_file(oid) {
-                return Ok(());
-            }
-            let is_lost = check.has_losses && check.dfs.cont.has_lost(oid, NO_TX)?;
-            if !is_lost && let Some(inode) = links::shared_inode_in(check.dfs, oid)? {
-                if inode.kind() == libc::S_IFLNK {
-                    // No data is lost with it.
-                    check.mark(oid, b"")?;
-                    return Ok(Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?);
-                }
-                check.mark(oid, b"")?;
+            let Some(inode) = check.shared_inode_in(oid)? else { return Ok(()) };
+            check.mark(oid, b"")?;
+            if inode.kind() != libc::S_IFLNK {
                 inodes.insert(inode.oid, inode);
-                return Ok(());
+            } else if !check.has_unlisted {
+                // No data is lost with it.
+                Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
             }
-            check.mark_below(oid, format!("{oid}/").as_bytes())
+            Ok(())
         })?;
         // Names below such a directory count: it comes back.
         self.count_names()?;
@@ -397,15 +436,13 @@ impl Check<'_> {
     }
 
     fn each_unmarked(&mut self, mut act: impl FnMut(&mut Self, ObjectId) -> Result<()>) -> Result<()> {
-        let mut anchor = Anchor::default();
-        while !anchor.is_eof() {
-            for oid in self.table.unmarked(&mut anchor, BATCH as u32)? {
-                if oid.type_byte() != TYPE_LOCKS {
-                    act(self, oid)?;
-                } else if (self.wanted.remove || self.wanted.relink) && self.knows_all_names() {
-                    // No name leads to locks. What a killed client left of them is of no use to anybody.
-                    Object::open(self.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
-                }
+        let mut unmarked = self.inventory.unmarked()?;
+        while let Some(oid) = unmarked.pop()? {
+            if oid.type_byte() != TYPE_LOCKS {
+                act(self, oid)?;
+            } else if (self.wanted.remove || self.wanted.relink) && self.knows_all_names() {
+                // No name leads to locks. What a killed client left of them is of no use to anybody.
+                Object::open(self.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
             }
         }
         Ok(())
@@ -459,26 +496,28 @@ pub fn scan(pool: PoolRef, name: &str, path: &[u8]) -> Result<Census> {
     let mut census = Census::default();
     let mut seen = HashSet::new();
     let mut in_directory: (Option<ObjectId>, u64) = (None, 0);
-    walk(dfs, NO_TX, top.oid, &mut |place, inode| {
-        census.depth = census.depth.max(place.depth);
-        in_directory =
-            (Some(place.directory), if in_directory.0 == Some(place.directory) { in_directory.1 + 1 } else { 1 });
+    let mut walk = Walk::new(top.oid);
+    while let Some(Batch { place, entries }) = walk.next_batch(dfs, NO_TX)? {
+        let before = if in_directory.0 == Some(place.directory) { in_directory.1 } else { 0 };
+        in_directory = (Some(place.directory), before + entries.len() as u64);
         census.largest_directory = census.largest_directory.max(in_directory.1);
-        match inode.kind() {
-            libc::S_IFDIR => census.directories += 1,
-            libc::S_IFLNK => census.symlinks += 1,
-            _ if inode.shared().is_some() && !seen.insert(inode.oid) => {}
-            _ => {
-                let chunk = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
-                let array = Array::open_with_attr(dfs.cont, inode.oid, dfs.tx, ObjectMode::ReadOnly, 1, chunk)?;
-                let bytes = array.size(dfs.tx)?;
-                census.files += 1;
-                census.bytes += bytes;
-                census.largest_file = census.largest_file.max(bytes);
+        let mut files = Vec::new();
+        for (_, inode) in entries {
+            census.depth = census.depth.max(place.depth);
+            match inode.kind() {
+                libc::S_IFDIR => census.directories += 1,
+                libc::S_IFLNK => census.symlinks += 1,
+                _ if inode.shared().is_some() && !seen.insert(inode.oid) => {}
+                libc::S_IFREG => files.push(inode),
+                _ => census.files += 1,
             }
         }
-        Ok(())
-    })?;
+        for stat in attr::of_inodes(dfs, dfs.tx, &files)? {
+            census.files += 1;
+            census.bytes = census.bytes.saturating_add(stat.size);
+            census.largest_file = census.largest_file.max(stat.size);
+        }
+    }
     Ok(census)
 }
 

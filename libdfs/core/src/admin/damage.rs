@@ -84,7 +84,7 @@ pub fn list_lost(pool: PoolRef, cont: ContRef, epoch: u64) -> Result<Vec<Finding
     let dfs = &Dfs::assemble(pool, cont, info.uuid, libc::O_RDONLY, epoch, super_oid, root)?;
     let mut found = Vec::from_iter(Finding::probe(cont, super_oid, dfs.tx, SUPERBLOCK)?);
     found.extend(Finding::probe(cont, root, dfs.tx, b"/")?);
-    let unlisted = walk_paths(dfs, root, b"/", &mut |path, inode| {
+    let unlisted = walk_paths(dfs, root, b"/", Depth::Tree, &mut |_, path, inode| {
         for oid in inode.shared().into_iter().chain(own_object(inode)) {
             found.extend(Finding::probe(cont, oid, dfs.tx, path)?);
         }
@@ -110,7 +110,7 @@ pub fn add_paths(pool: PoolRef, cont: ContRef, epoch: u64, findings: &mut [Findi
     name(super_oid, SUPERBLOCK);
     name(root, b"/");
     let dfs = &Dfs::assemble(pool, cont, info.uuid, libc::O_RDONLY, epoch, super_oid, root)?;
-    walk_paths(dfs, root, b"/", &mut |path, inode| {
+    walk_paths(dfs, root, b"/", Depth::Tree, &mut |_, path, inode| {
         inode.shared().into_iter().chain(own_object(inode)).for_each(|oid| name(oid, path));
         Ok(())
     })
@@ -128,35 +128,62 @@ pub(super) fn finding_of(oid: ObjectId, path: &[u8], errno: Errno) -> Result<Fin
     Ok(Finding::of(oid, path, error)?)
 }
 
-/// Visits the entries that are left below a directory, with their paths; the directories that couldn't be listed to their end.
+/// How far down a walk goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    Entries,
+    Tree,
+}
+
+/// A directory that a walk is in.
+struct Entered {
+    oid: ObjectId,
+    path_bytes: usize,
+    anchor: Anchor,
+    entries: std::vec::IntoIter<(Vec<u8>, Inode)>,
+}
+
+/// Visits the entries that are left below a directory, with their parents and paths; the directories that couldn't be listed to their end.
+///
+/// It keeps a page of entries for each level. A directory that damage has put below itself isn't entered again.
 pub(super) fn walk_paths(
     dfs: &Dfs,
     top: ObjectId,
     top_path: &[u8],
-    visit: &mut impl FnMut(&[u8], &Inode) -> Result<()>,
+    depth: Depth,
+    visit: &mut impl FnMut(ObjectId, &[u8], &Inode) -> Result<()>,
 ) -> Result<Vec<Finding>> {
-    let (mut seen, mut pending, mut unlisted) = (HashSet::from([top]), vec![(top, top_path.to_vec())], Vec::new());
-    while let Some((directory, above)) = pending.pop() {
-        let (object, mut anchor) = (Object::open_salvaging(dfs.cont, directory), Anchor::default());
-        while !anchor.is_eof() {
-            let object = object.as_ref().map_err(|error| Errno::from(error.clone()));
-            let entries =
-                match object.and_then(|it| list(dfs.cont, dfs.tx, it, &EVERYTHING, &mut anchor, BATCH, &mut 0)) {
-                    Ok(entries) => entries,
-                    Err(errno) => {
-                        unlisted.push(finding_of(directory, &above, errno)?);
-                        break;
-                    }
-                };
-            for (name, inode) in entries {
-                let is_directory = inode.kind() == libc::S_IFDIR;
-                let path = [&above[..], &name, if is_directory { b"/" } else { b"" }].concat();
-                visit(&path, &inode)?;
-                if is_directory && seen.insert(inode.oid) {
-                    pending.push((inode.oid, path));
+    let enter = |oid, path: &[u8]| Entered {
+        oid,
+        path_bytes: path.len(),
+        anchor: Anchor::default(),
+        entries: Vec::new().into_iter(),
+    };
+    let (mut stack, mut ancestors) = (vec![enter(top, top_path)], HashSet::from([top]));
+    let (mut path, mut unlisted) = (top_path.to_vec(), Vec::new());
+    while let Some(Entered { oid, path_bytes, anchor, entries }) = stack.last_mut() {
+        path.truncate(*path_bytes);
+        if let Some((name, inode)) = entries.next() {
+            let is_directory = inode.kind() == libc::S_IFDIR;
+            path.extend(name.into_iter().chain(is_directory.then_some(b'/')));
+            visit(*oid, &path, &inode)?;
+            if is_directory && depth == Depth::Tree && ancestors.insert(inode.oid) {
+                stack.push(enter(inode.oid, &path));
+            }
+            continue;
+        }
+        if !anchor.is_eof() {
+            let object = Object::open_salvaging(dfs.cont, *oid).map_err(Errno::from);
+            match object.and_then(|object| list(dfs.cont, dfs.tx, &object, &EVERYTHING, anchor, BATCH, &mut 0)) {
+                Ok(page) => {
+                    *entries = page.into_iter();
+                    continue;
                 }
+                Err(errno) => unlisted.push(finding_of(*oid, &path, errno)?),
             }
         }
+        ancestors.remove(oid);
+        stack.pop();
     }
     Ok(unlisted)
 }

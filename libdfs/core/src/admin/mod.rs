@@ -4,5 +4,7 @@ pub mod check;
 pub mod cont;
 pub mod damage;
 pub mod global;
+mod inventory;
 pub mod repair;
+mod sorter;
 mod split;
