@@ -9,13 +9,14 @@ use daos_dfs::mount::dfs::Ids;
 use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr;
 use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::deferred::{self, NewFile};
 use daos_dfs::ops::open;
 use daos_dfs::ops::open::OpenRequest;
 use daos_dfs::ops::paths::PathFs;
 use daos_dfs::ops::setattr;
 use daos_dfs::ops::setattr::Change;
 use daos_dfs::ops::{dir, io, lookup, names, size, xattr};
-use daos_tool::copy::tree::{Attributes, Directory, Entry, File, Kind, Time};
+use daos_tool::copy::tree::{Attributes, Directory, Entry, File, Importer, Kind, SmallFile, Time};
 use std::any::Any;
 use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
@@ -120,6 +121,10 @@ impl Directory for Open {
         Ok(Box::new(Open::open(self, name, libc::S_IFREG, CREATE | libc::O_TRUNC, None)?))
     }
 
+    fn importer(&self) -> Option<&dyn Importer> {
+        Some(self)
+    }
+
     fn target(&self, name: &[u8]) -> Result<Vec<u8>> {
         match self.look_up(name)?.kind {
             NodeKind::Symlink(target) => Ok(target),
@@ -153,6 +158,27 @@ impl Directory for Open {
     fn remove(&self, name: &[u8]) -> Result<()> {
         names::remove(self.fs.dfs(), &self.node, name, false).map(drop).map_err(failure)
     }
+}
+
+impl Importer for Open {
+    fn import(&self, files: &[SmallFile]) -> Result<bool> {
+        let files = files.iter().map(|SmallFile { name, entry, data }| {
+            let (uid, gid) = allowed_owner(entry.owner)?;
+            Ok(NewFile {
+                name,
+                data,
+                mode: entry.mode_for((uid, gid)),
+                owner: Ids { uid, gid },
+                mtime: stored(entry.mtime),
+            })
+        });
+        deferred::import(self.fs.dfs(), &self.node, &files.collect::<Result<Vec<_>>>()?).map_err(failure)
+    }
+}
+
+/// Seconds before 1970 are stored in two's complement.
+fn stored(time: Time) -> entry::Time {
+    entry::Time { seconds: time.seconds as u64, nanos: time.nanos.into() }
 }
 
 impl File for Open {
@@ -214,8 +240,7 @@ impl Attributes for Open {
     fn set_like(&self, entry: &Entry) -> Result<()> {
         let owner = allowed_owner(entry.owner)?;
         let mode = Some(self.node.mode & libc::S_IFMT | entry.mode_for(owner));
-        // Seconds before 1970 are stored in two's complement.
-        let mtime = Some(entry::Time { seconds: entry.mtime.seconds as u64, nanos: entry.mtime.nanos.into() });
+        let mtime = Some(stored(entry.mtime));
         self.set(Change { mode, mtime, uid: Some(owner.0), gid: Some(owner.1), ..Change::default() })
     }
 }

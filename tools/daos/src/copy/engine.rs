@@ -2,7 +2,7 @@
 
 use super::contents::Contents;
 use super::hard_links::{HardLinks, Made};
-use super::tree::{Attributes, Directory, Entry, Kind, clear};
+use super::tree::{Attributes, Directory, Entry, Kind, SmallFile, clear};
 use super::{LINK_TO_CONTAINER, MARK};
 use std::io::{Error, ErrorKind, Result};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -12,7 +12,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 const BLOCK_BYTES: usize = 4 << 20;
 /// Bytes of a file that are one piece of work; fewer for the unit tests, so that small files have several.
 const PIECE_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 64 << 20 };
-/// Files that wait at most: a thread that lists a directory copies further ones itself.
+/// Files that are imported together, and the size up to which they are.
+const BATCH_FILES: usize = 32;
+const SMALL_BYTES: usize = 64 << 10;
+/// Files, or batches of them, that wait at most: a thread that lists a directory copies further ones itself.
 const WAITING_MAX: usize = 4096;
 
 /// What was copied, counted while it goes on.
@@ -66,6 +69,8 @@ struct Large {
 
 enum Work {
     Single(Single),
+    /// Small files of one directory.
+    Batch(Arc<Folder>, Vec<Single>),
     /// The first data from this offset on. Whoever takes it queues the next piece.
     Piece(Arc<Large>, u64),
 }
@@ -157,8 +162,7 @@ impl Copy<'_> {
             queue.busy += 1;
             drop(queue);
             let done = match (file, directory) {
-                (Some(Work::Single(single)), _) => self.copy(single, &mut block),
-                (Some(Work::Piece(large, offset)), _) => self.copy_piece(&large, offset, &mut block),
+                (Some(work), _) => self.carry_out(work, &mut block),
                 (None, Some(folder)) => self.list(&folder, &mut block),
                 (None, None) => Ok(()),
             };
@@ -171,8 +175,17 @@ impl Copy<'_> {
         }
     }
 
+    fn carry_out(&self, work: Work, block: &mut [u8]) -> Result<()> {
+        match work {
+            Work::Single(single) => self.copy(single, block),
+            Work::Batch(folder, singles) => self.copy_batch(&folder, singles, block),
+            Work::Piece(large, offset) => self.copy_piece(&large, offset, block),
+        }
+    }
+
     /// Finds what is in a directory; makes the directories and symlinks.
     fn list(&self, folder: &Arc<Folder>, block: &mut [u8]) -> Result<()> {
+        let mut batch = Vec::new();
         let visit = &mut |name: Vec<u8>, entry: Entry| {
             let path = folder.path_of(&name);
             let done = match entry.kind {
@@ -180,13 +193,22 @@ impl Copy<'_> {
                 Kind::File => {
                     folder.open.fetch_add(1, Ordering::Relaxed);
                     let single = Single { folder: folder.clone(), name, new_name: None, entry };
-                    self.copy_or_queue(single, block)
+                    let is_small = entry.bytes <= SMALL_BYTES as u64 && entry.links < 2 && !entry.is_sparse;
+                    if !is_small || folder.to.importer().is_none() {
+                        return self.copy_or_queue(Work::Single(single), block);
+                    }
+                    batch.push(single);
+                    if batch.len() < BATCH_FILES {
+                        return Ok(());
+                    }
+                    self.copy_or_queue(Work::Batch(folder.clone(), std::mem::take(&mut batch)), block)
                 }
                 Kind::Symlink | Kind::Special(..) => self.copy_without_contents(folder, &name, &entry),
             };
             done.map_err(|error| placed(error, &path))
         };
         folder.from.each(visit).map_err(|error| placed(error, &folder.path))?;
+        self.copy_batch(folder, batch, block)?;
         self.leave(folder)
     }
 
@@ -229,15 +251,33 @@ impl Copy<'_> {
         Ok(())
     }
 
-    fn copy_or_queue(&self, single: Single, block: &mut [u8]) -> Result<()> {
+    fn copy_or_queue(&self, work: Work, block: &mut [u8]) -> Result<()> {
         let mut queue = self.lock();
         if queue.files.len() >= WAITING_MAX {
             drop(queue);
-            return self.copy(single, block);
+            return self.carry_out(work, block);
         }
-        queue.files.push(Work::Single(single));
+        queue.files.push(work);
         self.changed.notify_one();
         Ok(())
+    }
+
+    fn copy_batch(&self, folder: &Arc<Folder>, singles: Vec<Single>, block: &mut [u8]) -> Result<()> {
+        let (mut files, mut together, mut alone) = (Vec::new(), Vec::new(), Vec::new());
+        for single in singles {
+            // The ordinary way reports the errors.
+            let file = single.read_if_plain(block).unwrap_or(None);
+            if file.is_some() { &mut together } else { &mut alone }.push(single);
+            files.extend(file);
+        }
+        if let Some(importer) = folder.to.importer().filter(|_| !files.is_empty())
+            && importer.import(&files).map_err(|error| placed(error, &folder.path))?
+        {
+            count(&self.counts.files, files.len() as u64);
+            count(&self.counts.bytes, files.iter().map(|file| file.data.len() as u64).sum());
+            together.drain(..).try_for_each(|single| self.leave(&single.folder))?;
+        }
+        together.into_iter().chain(alone).try_for_each(|single| self.copy_or_queue(Work::Single(single), block))
     }
 
     /// Copies a file, or makes pieces of it.
@@ -340,6 +380,26 @@ impl Copy<'_> {
         }
         count(&self.counts.unsupported, unsupported.into());
         to.set_like(entry)
+    }
+}
+
+impl Single {
+    /// The whole file, if it is still small, has no extended attributes, and its name is free in the destination.
+    fn read_if_plain(&self, block: &mut [u8]) -> Result<Option<SmallFile>> {
+        let Single { folder, name, entry, .. } = self;
+        if !folder.fresh && folder.to.entry(name)?.is_some() {
+            return Ok(None);
+        }
+        let file = folder.from.open(name)?;
+        if !file.xattrs()?.is_empty() {
+            return Ok(None);
+        }
+        let bytes = file.read_at(0, &mut block[..=SMALL_BYTES])?;
+        Ok((bytes <= SMALL_BYTES).then(|| SmallFile {
+            name: name.clone(),
+            entry: *entry,
+            data: block[..bytes].to_vec(),
+        }))
     }
 }
 

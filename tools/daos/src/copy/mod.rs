@@ -6,7 +6,7 @@
 //! goes on where it was when it is started again. Until then the directory that it began carries [`MARK`].
 //!
 //! Cost of a small file from an empty start: four calls to the source (entry, opening, attributes, data) and four to the
-//! destination (making, data, attributes, time).
+//! destination (making, data, attributes, time). A container takes up to 32 of one directory together, in two commits.
 
 mod contents;
 mod engine;

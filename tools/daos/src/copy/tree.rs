@@ -110,6 +110,26 @@ pub trait File: Attributes {
     fn set_bytes(&self, bytes: u64) -> Result<()>;
 }
 
+/// A file with all its contents, and without extended attributes.
+pub struct SmallFile {
+    /// Its name.
+    pub name: Vec<u8>,
+    /// What it is to look like.
+    pub entry: Entry,
+    /// Its contents.
+    pub data: Vec<u8>,
+}
+
+/// A directory in which several files cost less than each by itself.
+pub trait Importer {
+    /// Creates files under free names, each [like](Attributes::set_like) its entry. After `false` they have to be copied one by one, and
+    /// some may be there in part.
+    ///
+    /// # Errors
+    /// Those that each would meet.
+    fn import(&self, files: &[SmallFile]) -> Result<bool>;
+}
+
 /// An open directory.
 pub trait Directory: Attributes + Any {
     /// The directory's own entry.
@@ -153,6 +173,11 @@ pub trait Directory: Attributes + Any {
     /// # Errors
     /// EACCES, EISDIR, ENOSPC.
     fn create(&self, name: &[u8]) -> Result<Box<dyn File>>;
+
+    /// Itself, if it is one.
+    fn importer(&self) -> Option<&dyn Importer> {
+        None
+    }
 
     /// Target of a symlink.
     ///

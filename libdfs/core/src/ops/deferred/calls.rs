@@ -33,16 +33,22 @@ pub fn create(
     if stored(dfs, &location).ok()?.is_some() || acl::default_of(dfs, parent).ok()?.is_some() {
         return None;
     }
-    let mut inode = open::new_file_inode(dfs, parent.directory().ok()?, mode, (0, 0), owner).ok()?;
-    if let Some(oid) = open::id_beside(dfs, parent, &inode).filter(|_| !dfs.crowded.spreads_next(parent.oid)) {
-        dfs.cont.note_new_file(oid).ok()?;
-        inode.oid = oid;
-    }
+    let inode = new_file_inode(dfs, parent, mode, owner).ok()?;
     let node = Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), libc::O_RDWR).ok()?;
     let action = Action::Create { data: Vec::new(), parent: parent.tracked.clone() };
     queue
         .add(&permit, Deferred { location, inode: inode.clone(), action, report, since: permit.since })
         .then_some((node, inode))
+}
+
+/// The inode of a new file, whose head is beside its entry unless the directory is crowded.
+pub(super) fn new_file_inode(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<Inode> {
+    let mut inode = open::new_file_inode(dfs, parent.directory()?, mode, (0, 0), owner)?;
+    if let Some(oid) = open::id_beside(dfs, parent, &inode).filter(|_| !dfs.crowded.spreads_next(parent.oid)) {
+        dfs.cont.note_new_file(oid)?;
+        inode.oid = oid;
+    }
+    Ok(inode)
 }
 
 /// Defers a change of mode, owner or mtime; the attributes afterwards.

@@ -14,8 +14,10 @@
 mod calls;
 mod change;
 mod commit;
+mod import;
 mod queue;
 
 pub use calls::{change_attributes, create, remove_directory, unlink};
 pub use change::{Loss, Report};
+pub use import::{NewFile, import};
 pub use queue::Queue;
