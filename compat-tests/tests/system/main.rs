@@ -38,6 +38,7 @@ mod hosts;
 mod kill;
 mod libfabric;
 mod lost_data;
+mod maintenance_costs;
 mod management;
 mod membership;
 mod messages;
