@@ -24,7 +24,7 @@ pub mod support;
 mod table;
 
 pub use manual::{manual, parse, parse_with_help};
-pub use progress::{Meter, Spinner};
+pub use progress::{Estimate, Meter, Spinner};
 pub use table::{Table, printable};
 
 use daos_common::props;

@@ -226,6 +226,8 @@ pub struct TargetSpaceReply {
     pub targets: Vec<[TierSpace; 2]>,
     /// By target index.
     pub filled: Vec<RebuildProgress>,
+    /// Of the slowest target whose store is being upgraded: thousandths that are done. Since version 26.
+    pub upgraded_permille: Option<u32>,
 }
 
 /// How far a target has come with what it gets from others: shards that move to it, or what it missed.

@@ -76,6 +76,7 @@ pub async fn query(
         disabled_ranks: if asks(ASK_DISABLED) { ranges(&disabled) } else { String::new() },
         dead_ranks: if asks(ASK_DEAD) { ranges(&dead) } else { String::new() },
         total_engines: map.ranks().count() as u32,
+        upgraded_permille: spaces.upgraded_permille.into_iter().min().unwrap_or(0),
         pool_layout_ver: version,
         upgrade_layout_ver: version.max(props::POOL_VERSION as u32),
         state: mgmt::PoolServiceState::Ready as i32,

@@ -62,6 +62,7 @@ impl PoolService {
                 Ok(reply) => {
                     spaces.targets.push((rank, reply.targets));
                     spaces.filled.extend(reply.filled);
+                    spaces.upgraded_permille.extend(reply.upgraded_permille);
                 }
                 Err(error) if is_down(&error) || error.code() == Der::NONEXIST => spaces.dead.push(rank),
                 Err(error) => return Err(error.at(format!("on rank {rank}"))),

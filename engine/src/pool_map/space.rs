@@ -11,6 +11,8 @@ pub struct TargetSpaces {
     pub targets: Vec<(Rank, Vec<[TierSpace; 2]>)>,
     /// How far they have come with what they get from others.
     pub filled: Vec<RebuildProgress>,
+    /// How far the ranks have come whose stores are being upgraded.
+    pub upgraded_permille: Vec<u32>,
     /// Ranks of the pool that are not up.
     pub dead: Vec<Rank>,
 }

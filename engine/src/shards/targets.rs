@@ -133,15 +133,18 @@ impl RankPools {
         let seen = self
             .node
             .on_targets(move |target| async move {
-                Ok((target.shards.space(pool), target.shards.rebuilt(pool, target.runtime.now())?))
+                let upgraded = target.shards.get(pool)?.upgraded_permille.get();
+                Ok((target.shards.space(pool), target.shards.rebuilt(pool, target.runtime.now())?, upgraded))
             })
             .await;
-        let mut reply = TargetSpaceReply { targets: Vec::new(), filled: Vec::new() };
+        let mut reply = TargetSpaceReply { targets: Vec::new(), filled: Vec::new(), upgraded_permille: None };
         for target in seen {
-            let (space, filled) = target.unwrap_or_else(|_: Error| (Ok(Default::default()), Default::default()));
+            let (space, filled, upgraded) =
+                target.unwrap_or_else(|_: Error| (Ok(Default::default()), Default::default(), None));
             // A pool shard that is out of service has no space to offer.
             reply.targets.push(space.unwrap_or_default());
             reply.filled.push(filled);
+            reply.upgraded_permille = reply.upgraded_permille.into_iter().chain(upgraded).min();
         }
         Ok(reply)
     }

@@ -2,7 +2,7 @@
 
 use crate::{Open, Tool, default_classes, names, open_cont};
 use daos_api::{PropList, ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
-use daos_cli::{Outcome, printable};
+use daos_cli::{Estimate, Outcome, printable};
 use daos_common::props::CONTAINER;
 use daos_common::size::{parse_size, print_size};
 use daos_common::{Der, Error, Result};
@@ -157,34 +157,34 @@ impl<'a> Output<'a> {
 
 /// Progress on standard error: in lines if they are asked for, else on a terminal until it is dropped.
 enum Meter {
-    Lines { what: String, last: Option<Instant> },
-    Bar(ProgressBar),
+    Lines { what: String, last: Option<Instant>, estimate: Estimate },
+    Bar(ProgressBar, Estimate),
 }
 
 impl Meter {
     fn new(what: String, in_lines: bool, quiet: bool) -> Meter {
         if in_lines {
-            return Meter::Lines { what: printable(&what).to_string(), last: None };
+            return Meter::Lines { what: printable(&what).to_string(), last: None, estimate: Estimate::default() };
         }
         let bar = if quiet { ProgressBar::hidden() } else { ProgressBar::no_length() };
-        if let Ok(style) =
-            ProgressStyle::with_template("{spinner} {wide_msg} {prefix} objects, {bytes}, {bytes_per_sec}")
-        {
+        if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg} {prefix}, {bytes}, {bytes_per_sec}") {
             bar.set_style(style);
         }
-        Meter::Bar(bar.with_message(what))
+        Meter::Bar(bar.with_message(what), Estimate::default())
     }
 
     fn show(&mut self, StreamProgress { objects, objects_total, bytes }: StreamProgress) {
+        let (Meter::Lines { estimate, .. } | Meter::Bar(_, estimate)) = self;
+        let left = estimate.time_left(objects as f64 / objects_total.max(1) as f64);
         let objects = format!("{} of {objects_total}", objects.min(objects_total));
         match self {
             Meter::Lines { last: Some(last), .. } if last.elapsed() < LINE_EVERY => {}
-            Meter::Lines { what, last } => {
+            Meter::Lines { what, last, .. } => {
                 *last = Some(Instant::now());
-                eprintln!("{what}: {objects} objects, {}", print_size(bytes));
+                eprintln!("{what}: {objects} objects, {}{left}", print_size(bytes));
             }
-            Meter::Bar(bar) => {
-                bar.set_prefix(objects);
+            Meter::Bar(bar, _) => {
+                bar.set_prefix(format!("{objects} objects{left}"));
                 bar.set_position(bytes);
             }
         }
@@ -193,7 +193,7 @@ impl Meter {
 
 impl Drop for Meter {
     fn drop(&mut self) {
-        if let Meter::Bar(bar) = self {
+        if let Meter::Bar(bar, _) = self {
             bar.finish_and_clear();
         }
     }

@@ -81,7 +81,7 @@ impl Tool {
             if !attributes.is_empty() {
                 to.as_ref().set_attrs(&attributes)?;
             }
-            let meter = Meter::of_objects(format!("{source} to {target}"), self.json);
+            let meter = Meter::of_total(format!("{source} to {target}"), self.json);
             let copied = copy_objects(&ObjectTable::for_job(from.as_ref(), job)?, from.as_ref(), to.as_ref(), &meter)?;
             if !last.is_empty() {
                 to.as_ref().set_props(&mut PropList::from_values(&last)?)?;
@@ -140,13 +140,17 @@ fn provisional_label(source: ContRef, pool: PoolRef, label: &str) -> Result<Stri
 /// Copies all objects of a table; how many.
 fn copy_objects(table: &ObjectTable, from: ContRef, to: ContRef, meter: &Meter) -> Result<u64> {
     let moment = AtSnapshot::open(from, table.epoch())?;
+    let (mut anchor, mut total) = (Anchor::default(), 0);
+    while meter.is_shown() && !anchor.is_eof() {
+        total += table.list(&mut anchor, LISTED)?.len() as u64;
+    }
     let (mut anchor, done) = (Anchor::default(), AtomicU64::new(0));
     while !anchor.is_eof() {
         let oids = table.list(&mut anchor, LISTED)?;
         let copy = |part: &[ObjectId]| {
             part.iter().try_for_each(|oid| {
                 copy_object(from, to, *oid, moment.tx()).map_err(|error| error.at(format!("object {oid}")))?;
-                meter.show_objects(done.fetch_add(1, Ordering::Relaxed) + 1);
+                meter.show_part(done.fetch_add(1, Ordering::Relaxed) + 1, total);
                 Ok::<(), Error>(())
             })
         };

@@ -8,20 +8,20 @@ use crate::mounted::{Mounted, mount};
 use crate::preserve::Character;
 use crate::{Open as How, Tool, open_cont};
 use daos_api::{Container, DfsAttributes, PropList, create_posix};
-use daos_cli::{Meter, Outcome};
+use daos_cli::{Estimate, Meter, Outcome};
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use daos_dfs::uns;
 use daos_tool::copy::posix::PosixDirectory;
 use daos_tool::copy::tree::{Directory, Kind};
-use daos_tool::copy::{Counts, MARK, copy_directory, copy_file, open_or_make};
+use daos_tool::copy::{Counts, MARK, Total, copy_directory, copy_file, open_or_make};
 use serde_json::json;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Files of a container are copied by this many threads at least: each waits for the network most of the time.
@@ -39,6 +39,7 @@ pub enum Address {
 }
 
 /// A place in a tree: a directory, and the name of something in it, or itself.
+#[derive(Clone)]
 struct Place {
     /// What tells the tree from others, and the path in it.
     tree: String,
@@ -193,14 +194,27 @@ impl Job<'_> {
     fn run_with_meter(self, source: &str, target: &str, quiet: bool) -> io::Result<()> {
         let (counts, done) = (self.counts, AtomicBool::new(false));
         let meter = Meter::start(format!("{source} to {target}"), quiet);
+        let (counted, total, mut estimate) = (self.source.clone(), OnceLock::new(), Estimate::default());
         std::thread::scope(|scope| {
+            if meter.is_shown() {
+                // The copy reports the errors.
+                scope.spawn(|| counted.total(&done).map(|found| total.set(found)));
+            }
             let work = scope.spawn(|| {
                 let copied = self.run(source);
                 done.store(true, Ordering::Release);
                 copied
             });
             while !done.load(Ordering::Acquire) && !work.is_finished() {
-                meter.show(counts.files.load(Ordering::Relaxed), counts.bytes.load(Ordering::Relaxed));
+                let [files, bytes] = [&counts.files, &counts.bytes].map(|count| count.load(Ordering::Relaxed));
+                let of_total = |all: &Total| {
+                    format!(
+                        "{files} of {} files{}",
+                        all.files,
+                        estimate.time_left(Total { files, bytes }.part_of(*all))
+                    )
+                };
+                meter.show(total.get().map_or_else(|| format!("{files} files"), of_total), bytes);
                 std::thread::sleep(METER_STEP);
             }
             work.join().unwrap_or_else(|_| Err(io::Error::other("a thread ended early")))
@@ -246,6 +260,13 @@ impl Job<'_> {
 }
 
 impl Place {
+    fn total(&self, stop: &AtomicBool) -> io::Result<Total> {
+        match self.name.as_ref().map(|name| self.directory.entry(name)).transpose()?.flatten() {
+            Some(entry) if entry.kind == Kind::File => Ok(Total { files: 1, bytes: entry.bytes }),
+            _ => Total::below(self.open()?, stop),
+        }
+    }
+
     fn open(&self) -> io::Result<Arc<dyn Directory>> {
         match &self.name {
             Some(name) => self.directory.directory(name),

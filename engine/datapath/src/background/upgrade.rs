@@ -6,7 +6,7 @@ use crate::files::registration::{Existing, register_existing};
 use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::state::Target;
-use daos_common::{Der, Result};
+use daos_common::{Der, Result, UnitOid};
 use daos_vos::{Format, Migration};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -72,6 +72,7 @@ fn start(target: &Rc<Target>, shard: &Rc<PoolShard>) {
             let Some(shard) = weak.upgrade().filter(|shard| shard.store().is_ok()) else { return };
             shard.upgrade_obstacle.replace(outcome.clone().err());
             shard.upgrading.set(outcome.is_err());
+            shard.upgraded_permille.update(|done| done.filter(|_| outcome.is_err()));
             let Err(error) = outcome else { return tracing::info!("target {}: the store is upgraded", target.index) };
             tracing::debug!("target {}: the upgrade is tried again: {error}", target.index);
             drop((target, shard));
@@ -79,6 +80,25 @@ fn start(target: &Rc<Target>, shard: &Rc<PoolShard>) {
         }
     };
     target.runtime.spawn(LogScope::task("upgrade", shard.pool).over(task)).detach();
+}
+
+/// One of the walks of an upgrade: first one over each container to register, and then one to migrate.
+#[derive(Clone, Copy)]
+struct Walk {
+    cont: Uuid,
+    number: usize,
+    containers: usize,
+}
+
+impl Walk {
+    /// Notes the object that it has come to. All walks count alike.
+    fn note_position(self, shard: &PoolShard, position: Option<UnitOid>) -> Result<()> {
+        if let Some((opened, oid)) = shard.known(self.cont).zip(position).filter(|_| shard.upgrading.get()) {
+            let done = (self.number as f64 + opened.vos.share_before(oid)?) / (2 * self.containers) as f64;
+            shard.upgraded_permille.set(Some((done * 1000.0) as u32));
+        }
+        Ok(())
+    }
 }
 
 fn alive(shard: &Weak<PoolShard>) -> Result<Rc<PoolShard>> {
@@ -93,8 +113,8 @@ async fn migrate(target: &Rc<Target>, shard: &Weak<PoolShard>) -> Result<()> {
         return Ok(());
     }
     let containers = alive(shard)?.store()?.vos.containers()?;
-    for cont in containers {
-        match migrate_container(target, shard, cont).await {
+    for (number, &cont) in (containers.len()..).zip(&containers) {
+        match migrate_container(target, shard, Walk { cont, number, containers: containers.len() }).await {
             // If only its record is missing, its objects work as in the old format.
             Err(error) if matches!(error.code(), Der::NONEXIST | Der::CONT_NONEXIST) => {}
             outcome => outcome.map_err(|error| error.at(format!("container {cont}")))?,
@@ -114,22 +134,25 @@ async fn migrate(target: &Rc<Target>, shard: &Weak<PoolShard>) -> Result<()> {
 /// As [`register_existing`].
 pub(crate) async fn register(target: &Rc<Target>, weak: &Weak<PoolShard>, which: Existing) -> Result<()> {
     let (pool, mut turns) = (alive(weak)?.pool, 0);
-    for cont in target.service.get()?.rebuild_plan(pool, None).await?.containers {
+    let containers = target.service.get()?.rebuild_plan(pool, None).await?.containers;
+    for (number, cont) in containers.iter().enumerate() {
         let mut after = None;
         loop {
-            after = register_existing(target, &*alive(weak)?, &cont, which, after)
+            after = register_existing(target, &*alive(weak)?, cont, which, after)
                 .await
                 .map_err(|error| error.at(format!("container {}", cont.cont)))?;
             if after.is_none() {
                 break;
             }
+            Walk { cont: cont.cont, number, containers: containers.len() }.note_position(&*alive(weak)?, after)?;
             give_way(target, &mut turns).await;
         }
     }
     Ok(())
 }
 
-async fn migrate_container(target: &Rc<Target>, weak: &Weak<PoolShard>, cont: Uuid) -> Result<()> {
+async fn migrate_container(target: &Rc<Target>, weak: &Weak<PoolShard>, walk: Walk) -> Result<()> {
+    let cont = walk.cont;
     let (pool, history) = alive(weak).map(|shard| (shard.pool, shard.history(cont)))?;
     let (mut migration, mut turns) = (Migration::new(&await_snapshots(target, pool, &history).await?), 0);
     loop {
@@ -141,6 +164,7 @@ async fn migrate_container(target: &Rc<Target>, weak: &Weak<PoolShard>, cont: Uu
             history.forget_passes();
             return opened.vos.set_aggregated_stretches(&[]);
         }
+        walk.note_position(&shard, migration.position())?;
         drop((room, opened, shard));
         give_way(target, &mut turns).await;
     }

@@ -95,6 +95,8 @@ pub struct PoolShard {
     pub(crate) rebuild_writes: Rc<Budget>,
     /// The store is being migrated, or its shards are being registered.
     pub(crate) upgrading: Cell<bool>,
+    /// How far that has come.
+    pub upgraded_permille: Cell<Option<u32>>,
     /// The version of the pool map by which all its shards of files were registered.
     pub(crate) registered_by: Cell<Option<u32>>,
     /// Why the last attempt to migrate the store has failed.
@@ -165,6 +167,7 @@ impl PoolShard {
             histories: RefCell::default(),
             rebuild_writes: Budget::new(u32::MAX.into()),
             upgrading: Cell::default(),
+            upgraded_permille: Cell::default(),
             registered_by: Cell::default(),
             upgrade_obstacle: RefCell::default(),
         }

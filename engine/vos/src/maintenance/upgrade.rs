@@ -14,7 +14,7 @@ use crate::media::tx::State;
 use crate::media::version::Hlc;
 use crate::ops::times;
 use crate::types::Format;
-use daos_common::{Epoch, Result};
+use daos_common::{Epoch, Result, UnitOid};
 
 /// See [`crate::VosPool::upgrade`].
 pub(crate) fn begin(state: &mut State) -> Result<()> {
@@ -39,6 +39,7 @@ pub(crate) fn finish(state: &mut State) -> Result<()> {
 pub struct Migration {
     snapshots: Vec<Hlc>,
     objects: Level<ObjectProgress>,
+    current: Option<UnitOid>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -52,7 +53,12 @@ impl Migration {
     /// `snapshots` are in order, and include all that were begun before [`crate::VosPool::upgrade`].
     pub fn new(snapshots: &[Epoch]) -> Migration {
         assert!(snapshots.is_sorted(), "snapshots are in order");
-        Migration { snapshots: snapshots.iter().copied().map(Hlc).collect(), objects: Level::default() }
+        Migration { snapshots: snapshots.iter().copied().map(Hlc).collect(), objects: Level::default(), current: None }
+    }
+
+    /// The object that it has come to.
+    pub fn position(&self) -> Option<UnitOid> {
+        self.current
     }
 
     /// One step; `true` at the end.
@@ -64,6 +70,7 @@ impl Migration {
             Next::Later => return Ok(false),
             Next::End => return Ok(true),
         };
+        self.current = Some(object.oid);
         match self.objects.below.dkeys.dkey(mem, &object, |dkey| Ok(dkey.packable(mem, &object.punches)?.is_none()))? {
             Next::At(dkey) => state.maintain(|tx| dkey.pack(tx))?,
             Next::Later => {}

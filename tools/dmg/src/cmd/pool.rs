@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use uuid::Uuid;
 
 /// Bits of a query: space, rebuild, engines enabled, disabled, dead, self-healing policy.
-const QUERY_SPACE: u64 = 1;
+pub(super) const QUERY_SPACE: u64 = 1;
 pub(super) const QUERY_REBUILD: u64 = 2;
 const QUERY_ENABLED: u64 = 4;
 const QUERY_DISABLED: u64 = 8;

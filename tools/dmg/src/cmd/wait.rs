@@ -1,8 +1,9 @@
 //! `--wait`: follows a rebuild to its end, and checks that the targets are where the command was to bring them.
 
-use super::pool::{QUERY_REBUILD, query};
+use super::pool::{QUERY_REBUILD, QUERY_SPACE, query};
 use crate::context::{CALL_TIMEOUT, Context, Progress};
 use clap::Args;
+use daos_cli::Estimate;
 use daos_common::props::{UpgradeStatus, po};
 use daos_common::{Der, Error, Result};
 use daos_proto::control::Mgmt;
@@ -121,7 +122,7 @@ pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
         let request = PoolGetPropReq { sys: context.sys(), id: pool.to_owned(), ..Default::default() };
         async move { client.pool_get_prop(request).await }
     };
-    let mut progress = Progress::new(context);
+    let (mut progress, mut estimate) = (Progress::new(context), Estimate::default());
     loop {
         let answer = context.mgmt("asking the pool", CALL_TIMEOUT, ask).await?;
         Error::from_status(answer.status, format!("properties of pool {pool}"))?;
@@ -139,6 +140,10 @@ pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
         if !is(UpgradeStatus::InProgress) {
             return Ok(version);
         }
-        progress.show(format!("Pool {pool}: upgrade in progress")).await;
+        let done = match query(context, pool, QUERY_SPACE).await.map(|answer| answer.upgraded_permille) {
+            Ok(done @ 1..) => format!(", {} % done{}", done / 10, estimate.time_left(f64::from(done) / 1000.0)),
+            _ => String::new(),
+        };
+        progress.show(format!("Pool {pool}: upgrade in progress{done}")).await;
     }
 }
