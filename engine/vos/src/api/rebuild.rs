@@ -14,7 +14,7 @@ use daos_wire::rebuild::Outline;
 
 impl VosPool {
     /// Since when the store records every [resync](VosCont::resynced) and [torn object](crate::RebuildLog::note_torn). Release 0.3 and
-    /// format 8 don't, so outlines say nothing about their time. A new store has 1.
+    /// format 8 don't, so outlines say nothing about their time. A new store has 1, and one that has gone back to 0.3 has none.
     ///
     /// # Errors
     /// `DF_INVAL`.
@@ -32,10 +32,10 @@ impl VosPool {
         }
         let tracked_since = Some(Hlc(epoch));
         self.inner.watch(|| {
-            self.inner
-                .state
-                .borrow_mut()
-                .maintain(|tx| RootExtension { tracked_since, ..RootExtension::read(tx)? }.store(tx))
+            self.inner.state.borrow_mut().maintain(|tx| {
+                tx.resume_tracking();
+                RootExtension { tracked_since, ..RootExtension::read(tx)? }.store(tx)
+            })
         })
     }
 }

@@ -5,7 +5,7 @@
 //! | 0 | tree of containers | tree of marks (`marks`) |
 //! | 1 | first destroyed container | tree of fragments (`fragments`) |
 //! | 2 | 0 | flags; bit 0: all records are migrated |
-//! | 3 | 0 | [`tracked_since`]; release 0.3 ignores it, and writes 0 |
+//! | 3 | 0 | [`tracked_since`], if the log's header confirms it; release 0.3 ignores it |
 
 use super::btree::{Entry, Tree, Words};
 use crate::media::address::Addr;
@@ -50,7 +50,7 @@ pub(crate) struct RootExtension {
 
 /// See [`crate::VosPool::tracked_since`].
 pub(crate) fn tracked_since(mem: &Arena) -> Result<Option<Hlc>> {
-    Ok(if mem.layout().format < Format::V9 { None } else { RootExtension::read(mem)?.tracked_since })
+    Ok(if mem.layout().format < Format::V9 || !mem.is_tracked()? { None } else { RootExtension::read(mem)?.tracked_since })
 }
 
 impl RootExtension {

@@ -8,7 +8,7 @@ use super::address::Addr;
 use super::allocator::Allocator;
 use super::arena::Arena;
 use super::arena::format::UNIT;
-use super::arena::log::LogBody;
+use super::arena::log::{Commit, LogBody};
 use super::bitmap;
 use super::bitmap::{LINE_UNITS, flip};
 use super::bytes::Mem;
@@ -63,6 +63,7 @@ pub(crate) struct Pending {
     in_place: LogBody,
     /// The newest epoch that the transaction writes at; 0 for none.
     epoch: Epoch,
+    resumes_tracking: bool,
     touched: Touched,
     /// New dkeys for the index, by their hashes.
     dkeys: Vec<(u64, Addr)>,
@@ -84,6 +85,7 @@ impl Pending {
         self.body.clear();
         self.in_place.clear();
         self.epoch = 0;
+        self.resumes_tracking = false;
         self.touched.keys.clear();
         self.touched.nothing = false;
         self.dkeys.clear();
@@ -257,6 +259,11 @@ impl<'a> Tx<'a> {
     /// Notes that no read can tell whether the transaction happened.
     pub(crate) fn touch_nothing(&mut self) {
         self.state.pending.touched.nothing = true;
+    }
+
+    /// Makes this a tracked transaction, also after those of release 0.3.
+    pub(crate) fn resume_tracking(&mut self) {
+        self.state.pending.resumes_tracking = true;
     }
 
     /// Notes an epoch that the transaction writes at, so that the store remembers it as committed.
@@ -532,16 +539,21 @@ impl<'a> Tx<'a> {
         Ok(())
     }
 
+    fn numbered(&self) -> Commit {
+        let Pending { epoch, resumes_tracking, .. } = self.state.pending;
+        Commit { seq: self.state.seq + 1, epoch, resumes_tracking }
+    }
+
     /// Hands all that has changed to the WAL, and carries it out.
     fn wal(&mut self) -> Result<()> {
-        let seq = self.state.seq + 1;
+        let commit = self.numbered();
         let State { arena, pending, unsettled, .. } = &mut *self.state;
-        let Pending { bytes, blocks, direct, body, in_place, epoch, touched, .. } = pending;
+        let Pending { bytes, blocks, direct, body, in_place, touched, .. } = pending;
         // First, as it happened: some of it has changed since, and that is in the blocks.
         for &(off, len) in direct.iter() {
             in_place.push(off, arena.view(off, len)?);
         }
-        arena.push_numbers(seq, *epoch, body)?;
+        arena.push_numbers(commit, body)?;
         for block in blocks.iter().filter(|block| block.live && block.fresh) {
             body.push(block.off, &bytes[block.start..block.start + block.len]);
         }
@@ -552,7 +564,7 @@ impl<'a> Tx<'a> {
     }
 
     fn store_and_log(&mut self, extension: Option<Run>) -> Result<()> {
-        let seq = self.state.seq + 1;
+        let commit = self.numbered();
         let State { arena, pending, .. } = &mut *self.state;
         for &(off, len) in &pending.direct {
             arena.flush(off, len)?;
@@ -563,7 +575,7 @@ impl<'a> Tx<'a> {
         }
         arena.order();
         let body_off = extension.map_or(arena.log_body_off(), |run| run.unit * UNIT);
-        arena.log_and_apply(seq, body_off, &pending.body, pending.epoch)
+        arena.log_and_apply(commit, body_off, &pending.body)
     }
 }
 

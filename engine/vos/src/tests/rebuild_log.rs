@@ -4,6 +4,8 @@ use super::audit::audit;
 use super::{config, put, single};
 use crate::{Discard, Durability, VosPool};
 use daos_common::{Epoch, UnitOid};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use uuid::Uuid;
 
 /// An epoch with all bits that one has.
@@ -54,4 +56,28 @@ fn notes_go_before_the_data() {
     pool.destroy_container(Uuid::nil()).unwrap();
     while !pool.reclaim(10).unwrap() {}
     audit(&pool);
+}
+
+/// Aim: a store isn't tracked after release 0.3 has committed to it, until tracking is resumed.
+#[test]
+fn an_older_release_ends_tracking() {
+    /// The last word of the log's header, which that release never writes.
+    const TRACKED_AT: u64 = 8192 + 56;
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("vos-0");
+    let open = || VosPool::open(&path, Durability::Process).unwrap();
+    VosPool::create(&config(&path, 16 << 20)).unwrap().remember_epoch(10).unwrap();
+    assert_eq!(open().tracked_since(), Ok(Some(1)));
+
+    let file = File::options().read(true).write(true).open(&path).unwrap();
+    let mut word = [0; 8];
+    file.read_exact_at(&mut word, TRACKED_AT).unwrap();
+    open().remember_epoch(20).unwrap();
+    file.write_all_at(&word, TRACKED_AT).unwrap();
+    open().remember_epoch(30).unwrap();
+    assert_eq!(open().tracked_since(), Ok(None));
+
+    open().track_since(40).unwrap();
+    open().remember_epoch(50).unwrap();
+    assert_eq!(open().tracked_since(), Ok(Some(40)));
 }

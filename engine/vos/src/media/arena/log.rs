@@ -8,6 +8,7 @@
 //! | 32 | 8 | sequence number of the last transaction that was applied, checksummed (`seal`) |
 //! | 40 | 8 | newest epoch: every epoch that was ever committed is at or below it |
 //! | 48 | 8 | newest epoch in units of 65536, rounded up, checksummed |
+//! | 56 | 8 | sequence number of the last *tracked* transaction ([`crate::VosPool::tracked_since`]) |
 //!
 //! The body is a row of entries: offset (8), bytes (8), the bytes padded to 8. It stands behind the log's header, or,
 //! if it is larger than that, in free space that nobody else gets before the transaction is applied.
@@ -21,6 +22,8 @@
 //!
 //! Where the checksum doesn't hold, since the log was torn, its place was used again, or a bit has flipped, the newest epoch
 //! is taken from the word behind it: at most 65536 too late, which is some microseconds, and never too early.
+//!
+//! Release 0.3 leaves the last word alone. So once it has committed, that word is behind, and stays so until tracking is resumed.
 //!
 //! Cost of a commit for [`crate::Durability::Power`]: four waits for the medium.
 
@@ -36,6 +39,25 @@ const SUM: usize = 24;
 pub(super) const APPLIED: usize = 32;
 const NEWEST_EPOCH: usize = 40;
 const BOUND: usize = 48;
+const TRACKED: usize = 56;
+
+/// What the log's header gets from a transaction.
+#[derive(Clone, Copy)]
+pub(crate) struct Commit {
+    pub(crate) seq: u64,
+    /// The newest one in it; 0 if it has none.
+    pub(crate) epoch: Epoch,
+    /// It is tracked even if the one before it wasn't.
+    pub(crate) resumes_tracking: bool,
+}
+
+impl Commit {
+    /// The word at [`TRACKED`] afterwards. A transaction that is replayed may have stored it already.
+    fn tracked(self, header: &[u8]) -> u64 {
+        let before = word(header, TRACKED);
+        if self.resumes_tracking || before.wrapping_add(1) == self.seq { self.seq } else { before }
+    }
+}
 
 /// A number below 2^48 and its checksum.
 fn checksummed(number: u64) -> [u8; 8] {
@@ -49,12 +71,14 @@ pub(super) fn opened(header: &[u8], at: usize) -> Result<u64> {
     if checksum::open(&mut words, 0) { Ok(words[0]) } else { Err(damaged("its log's header has changed (seal)")) }
 }
 
-/// What the header says of the last transaction, from [`APPLIED`] on.
-pub(super) fn numbers(seq: u64, newest: Epoch) -> [u8; 24] {
-    let mut numbers = [0; 24];
-    numbers[..8].copy_from_slice(&checksummed(seq));
+/// What a header says after a transaction, from [`APPLIED`] on.
+pub(super) fn numbers(header: &[u8], commit: Commit) -> [u8; 32] {
+    let newest = word(header, NEWEST_EPOCH).max(commit.epoch);
+    let mut numbers = [0; 32];
+    numbers[..8].copy_from_slice(&checksummed(commit.seq));
     numbers[8..16].copy_from_slice(&newest.to_le_bytes());
-    numbers[16..].copy_from_slice(&checksummed(bound_of(newest)));
+    numbers[16..24].copy_from_slice(&checksummed(bound_of(newest)));
+    numbers[24..].copy_from_slice(&commit.tracked(header).to_le_bytes());
     numbers
 }
 
@@ -144,17 +168,28 @@ impl Arena {
         Ok(word(self.view(self.layout().log_off, LOG_HEADER)?, NEWEST_EPOCH))
     }
 
+    /// Whether the last transaction is tracked.
+    ///
+    /// # Errors
+    /// `DF_INVAL`.
+    pub(crate) fn is_tracked(&self) -> Result<bool> {
+        let header = self.view(self.layout().log_off, LOG_HEADER)?;
+        Ok(word(header, TRACKED) == opened(header, APPLIED)?)
+    }
+
     /// Logs a body at `body_off`, whose entries are of bytes that [`Mem::view`] shows, and applies it. All of it is in the arena
-    /// after this, or after the next open. `epoch` is the newest one in it; 0 if it has none.
+    /// after this, or after the next open.
     ///
     /// # Errors
     /// `IO`: the medium failed; `DF_INVAL`: an offset outside, which is a defect.
-    pub(crate) fn log_and_apply(&mut self, seq: u64, body_off: u64, body: &LogBody, epoch: Epoch) -> Result<()> {
+    pub(crate) fn log_and_apply(&mut self, commit: Commit, body_off: u64, body: &LogBody) -> Result<()> {
         let log_off = self.layout().log_off;
-        let before = self.newest_epoch()?;
-        let newest = before.max(epoch);
+        let old = self.view(log_off, LOG_HEADER)?;
+        let before = word(old, NEWEST_EPOCH);
+        let tracked = commit.tracked(old);
+        let newest = before.max(commit.epoch);
         let mut header = [0u8; APPLIED];
-        set_word(&mut header, 0, seq);
+        set_word(&mut header, 0, commit.seq);
         set_word(&mut header, 8, body_off);
         set_word(&mut header, 16, body.len());
         let sum = log_checksum(&header, newest, &body.bytes);
@@ -182,7 +217,7 @@ impl Arena {
             self.flush(off, bytes.len() as u64)?;
         }
         self.drain();
-        self.mark_applied(seq)
+        self.mark_applied(commit.seq, tracked)
     }
 
     /// Writes the header of a log that nothing was in.
@@ -192,12 +227,14 @@ impl Arena {
         self.store(log_off + BOUND as u64, &checksummed(0))
     }
 
-    fn mark_applied(&mut self, seq: u64) -> Result<()> {
-        let done_off = self.layout().log_off + APPLIED as u64;
+    fn mark_applied(&mut self, seq: u64, tracked: u64) -> Result<()> {
+        let log_off = self.layout().log_off;
         self.order();
-        self.store(done_off, &checksummed(seq))?;
+        self.store(log_off + TRACKED as u64, &tracked.to_le_bytes())?;
         self.order();
-        self.flush(done_off, 8)?;
+        self.store(log_off + APPLIED as u64, &checksummed(seq))?;
+        self.order();
+        self.flush(log_off, LOG_HEADER)?;
         self.drain();
         Ok(())
     }
@@ -247,7 +284,7 @@ impl Arena {
             self.flush(off, bytes.len() as u64)?;
         }
         self.drain();
-        self.mark_applied(seq)?;
+        self.mark_applied(seq, Commit { seq, epoch: newest, resumes_tracking: false }.tracked(&header))?;
         tracing::info!(seq, bytes = body_len, "replayed the log of a store");
         Ok(seq)
     }

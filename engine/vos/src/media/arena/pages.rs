@@ -6,14 +6,14 @@
 //! memory ([`Memory`]).
 
 use super::format::{HEADER_BYTES, Layout};
-use super::log::{APPLIED, Entries, LOG_HEADER, LogBody, numbers, opened};
+use super::log::{APPLIED, Commit, Entries, LOG_HEADER, LogBody, numbers, opened};
 use super::map::Map;
 use super::{Arena, map};
 use crate::media::bytes::{Mem, damaged};
 use crate::media::wal::{Memory, PAGE_BYTES, Wal};
 use crate::types::Format;
 use crate::types::{Durability, PoolConfig, Provisioning};
-use daos_common::{Epoch, Error, Result};
+use daos_common::{Error, Result};
 use std::path::Path;
 use std::rc::Rc;
 
@@ -128,9 +128,9 @@ impl Arena {
     ///
     /// # Errors
     /// `DF_INVAL`: never with a layout that was checked.
-    pub(crate) fn push_numbers(&self, seq: u64, epoch: Epoch, changes: &mut LogBody) -> Result<()> {
-        let newest = self.newest_epoch()?.max(epoch);
-        changes.push(self.layout().log_off + APPLIED as u64, &numbers(seq, newest));
+    pub(crate) fn push_numbers(&self, commit: Commit, changes: &mut LogBody) -> Result<()> {
+        let log_off = self.layout().log_off;
+        changes.push(log_off + APPLIED as u64, &numbers(self.view(log_off, LOG_HEADER)?, commit));
         Ok(())
     }
 
