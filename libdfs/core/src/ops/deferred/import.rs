@@ -4,7 +4,7 @@
 
 use super::calls::new_file_inode;
 use super::change::{Action, Deferred, Fields};
-use super::commit::with_preconditions;
+use super::commit::{with_preconditions, with_reads};
 use crate::errno::Result;
 use crate::layout::entry::{Time, check_name};
 use crate::layout::location::Location;
@@ -12,6 +12,7 @@ use crate::mount::dfs::{Dfs, Ids};
 use crate::mount::node::Node;
 use crate::ops::{acl, attr};
 use daos_api::NO_TX;
+use daos_common::head::HEAD_BYTES;
 use std::time::Instant;
 
 /// A regular file without extended attributes.
@@ -40,6 +41,10 @@ pub fn import(dfs: &Dfs, parent: &Node, files: &[NewFile<'_>]) -> Result<bool> {
     }
     let create = || {
         let batch = files.iter().map(|file| creation(dfs, parent, file)).collect::<Result<Vec<_>>>()?;
+        // A file that outgrows its head is promoted by a commit of its own, which would stay behind if the batch were refused.
+        if batch.iter().zip(files).any(|(new, file)| file.data.len() as u64 > HEAD_BYTES.min(new.inode.chunk_bytes)) {
+            return Ok(None);
+        }
         with_preconditions(dfs, &batch, |_| Ok(())).map(|is_done| is_done.then_some(batch))
     };
     // A crowded directory refuses the first attempt.
@@ -56,7 +61,8 @@ pub fn import(dfs: &Dfs, parent: &Node, files: &[NewFile<'_>]) -> Result<bool> {
             ctime: Time::now(),
         });
     }
-    with_preconditions(dfs, &batch, |_| Ok(()))
+    // The first attempt counts as one that adds, and the files may have used up a quota.
+    Ok(with_preconditions(dfs, &batch, |_| Ok(()))? || with_reads(dfs, &batch))
 }
 
 fn creation(dfs: &Dfs, parent: &Node, file: &NewFile<'_>) -> Result<Deferred> {
