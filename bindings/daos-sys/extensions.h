@@ -180,9 +180,15 @@ daos_cont_forget_losses(daos_handle_t coh, const daos_obj_id_t *oid);
 int
 daos_file_is_split(daos_handle_t coh, daos_obj_id_t oid, bool *is_split);
 
-/** As daos_cont_scan_objects(), of the files for which daos_file_is_split() gives true or fails. */
+/**
+ * As daos_cont_scan_objects(), page by page. A page also has files for which daos_file_is_split() gives true or fails, among those
+ * that have data outside of their heads. If visit returns false, the scan ends with -DER_CANCELED.
+ */
 int
-daos_cont_scan_split(daos_handle_t coh, daos_epoch_t epoch, void (*visit)(daos_obj_id_t oid, void *arg), void *arg);
+daos_cont_scan_files(daos_handle_t coh, daos_epoch_t epoch,
+		     bool (*visit)(const daos_obj_id_t *objects, size_t objects_nr, const daos_obj_id_t *split, size_t split_nr,
+				   void *arg),
+		     void *arg);
 
 /** Drops that data, and keeps what others read of the file. It needs a handle that is open exclusively. */
 int

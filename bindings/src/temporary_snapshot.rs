@@ -3,12 +3,13 @@
 use crate::{ContRef, ObjectTable, check};
 use daos_common::{ObjectId, Result};
 use daos_sys as sys;
-use std::ffi::{c_int, c_void};
+use std::ffi::c_void;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::slice;
 use uuid::Uuid;
 
-type Callback = Option<unsafe extern "C" fn(sys::daos_obj_id_t, *mut c_void)>;
-type Scan = unsafe extern "C" fn(sys::daos_handle_t, u64, Callback, *mut c_void) -> c_int;
+/// Takes some objects, and some files for which [`ContRef::is_split`] is true or fails.
+type Visit<'a> = &'a mut dyn FnMut(&[ObjectId], &[ObjectId]) -> Result<()>;
 
 /// For the checker: a snapshot that is destroyed when this drops.
 #[doc(hidden)]
@@ -17,9 +18,8 @@ pub struct TemporarySnapshot {
     epoch: u64,
 }
 
-/// A scan can't be stopped, so the objects after a failure are passed over.
 struct Visitor<'a> {
-    visit: &'a mut dyn FnMut(ObjectId) -> Result<()>,
+    visit: Visit<'a>,
     outcome: std::thread::Result<Result<()>>,
 }
 
@@ -38,36 +38,37 @@ impl TemporarySnapshot {
         self.epoch
     }
 
-    /// Visits each object at least once. `visit` must not call libdaos.
+    /// Visits each object and each split file at least once. `visit` must not call libdaos.
     ///
     /// # Errors
-    /// What the fabric gives; the first of `visit`.
-    pub fn each_object(&self, visit: &mut dyn FnMut(ObjectId) -> Result<()>) -> Result<()> {
-        self.scan(sys::daos_cont_scan_objects, "daos_cont_scan_objects", visit)
-    }
-
-    /// As [`TemporarySnapshot::each_object`], of the files for which [`ContRef::is_split`] is true or fails.
-    ///
-    /// # Errors
-    /// As that.
-    pub fn each_split_file(&self, visit: &mut dyn FnMut(ObjectId) -> Result<()>) -> Result<()> {
-        self.scan(sys::daos_cont_scan_split, "daos_cont_scan_split", visit)
-    }
-
-    fn scan(&self, scan: Scan, name: &str, visit: &mut dyn FnMut(ObjectId) -> Result<()>) -> Result<()> {
-        unsafe extern "C" fn call(oid: sys::daos_obj_id_t, visitor: *mut c_void) {
-            // SAFETY: it is the visitor below, which nothing else uses during the scan.
-            let Visitor { visit, outcome } = unsafe { &mut *visitor.cast::<Visitor<'_>>() };
-            if matches!(outcome, Ok(Ok(()))) {
-                *outcome = catch_unwind(AssertUnwindSafe(|| visit(ObjectId { lo: oid.lo, hi: oid.hi })));
-            }
-        }
-        ObjectTable::check_not_cancelled()?;
+    /// What the fabric or `visit` gives; `CANCELED`: after [`ObjectTable::cancel_all`].
+    pub fn scan(&self, visit: Visit<'_>) -> Result<()> {
         let mut visitor = Visitor { visit, outcome: Ok(Ok(())) };
         // SAFETY: the visitor lives through the call.
-        let rc = unsafe { scan(self.cont.raw(), self.epoch, Some(call), (&raw mut visitor).cast()) };
-        visitor.outcome.unwrap_or_else(|panic| resume_unwind(panic)).and(check(rc, name))
+        let rc = unsafe {
+            sys::daos_cont_scan_files(self.cont.raw(), self.epoch, Some(visit_page), (&raw mut visitor).cast())
+        };
+        visitor.outcome.unwrap_or_else(|panic| resume_unwind(panic)).and_then(|()| check(rc, "daos_cont_scan_files"))
     }
+}
+
+/// # Safety
+/// The lists have these lengths, and `visitor` is a [`Visitor`] that nothing else uses.
+unsafe extern "C" fn visit_page(
+    objects: *const sys::daos_obj_id_t,
+    objects_nr: usize,
+    split: *const sys::daos_obj_id_t,
+    split_nr: usize,
+    visitor: *mut c_void,
+) -> bool {
+    // SAFETY: as the caller promises.
+    let lists = unsafe { [slice::from_raw_parts(objects, objects_nr), slice::from_raw_parts(split, split_nr)] };
+    // SAFETY: likewise.
+    let Visitor { visit, outcome } = unsafe { &mut *visitor.cast::<Visitor<'_>>() };
+    let [objects, split] = lists.map(|list| Vec::from_iter(list.iter().map(|oid| ObjectId { lo: oid.lo, hi: oid.hi })));
+    let step = || ObjectTable::check_not_cancelled().and_then(|()| visit(&objects, &split));
+    *outcome = catch_unwind(AssertUnwindSafe(step));
+    matches!(outcome, Ok(Ok(())))
 }
 
 impl Drop for TemporarySnapshot {

@@ -3,11 +3,14 @@
 use crate::c::{Out, null};
 use crate::failure::answer;
 use crate::handles::CONTAINERS;
+use daos_client::api::split_files::FilePage;
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RO, OPEN_RW, OPEN_SALVAGE};
 use daos_client::{Object, View, block_on};
-use daos_common::ObjectId;
+use daos_common::{Der, ObjectId};
 use daos_sys::{daos_handle_t, daos_obj_id_t};
 use std::ffi::{c_int, c_void};
+
+type VisitPage = unsafe extern "C" fn(*const daos_obj_id_t, usize, *const daos_obj_id_t, usize, *mut c_void) -> bool;
 
 const _: () = assert!(daos_sys::DAOS_OO_SALVAGE == OPEN_SALVAGE);
 
@@ -47,17 +50,17 @@ daos_export::export! { Der;
         }))
     }
 
-    fn daos_cont_scan_split(
-        coh: daos_handle_t,
-        epoch: u64,
-        visit: Option<unsafe extern "C" fn(daos_obj_id_t, *mut c_void)>,
-        arg: *mut c_void,
-    ) -> c_int {
+    fn daos_cont_scan_files(coh: daos_handle_t, epoch: u64, visit: Option<VisitPage>, arg: *mut c_void) -> c_int {
         answer(visit.ok_or_else(|| null("visit")).and_then(|visit| {
             let container = CONTAINERS.get(coh.cookie)?;
-            // SAFETY: the caller's function, with the caller's argument.
-            let tell = move |oid: ObjectId| unsafe { visit(daos_obj_id_t { lo: oid.lo, hi: oid.hi }, arg) };
-            block_on(|context| async move { container.scan_split(&context, epoch, tell).await })
+            let tell = move |FilePage { objects, split }| {
+                let to_c = |oid: ObjectId| daos_obj_id_t { lo: oid.lo, hi: oid.hi };
+                let [objects, split] = [objects, split].map(|oids| Vec::from_iter(oids.into_iter().map(to_c)));
+                // SAFETY: the caller's function, with the caller's argument; the lists outlive the call.
+                let goes_on = unsafe { visit(objects.as_ptr(), objects.len(), split.as_ptr(), split.len(), arg) };
+                if goes_on { Ok(()) } else { Err(Der::CANCELED.err("the caller has ended the scan")) }
+            };
+            block_on(|context| async move { container.scan_files(&context, epoch, tell).await })
         }))
     }
 

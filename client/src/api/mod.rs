@@ -8,6 +8,6 @@ pub mod files;
 pub mod global;
 pub mod oit;
 pub mod pipeline;
-mod split_files;
+pub mod split_files;
 pub mod times;
 pub(crate) mod verify;

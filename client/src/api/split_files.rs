@@ -16,44 +16,45 @@ use std::sync::Arc;
 /// Files that are collected before their heads are asked.
 const BATCH: usize = 16 << 10;
 
+/// A step of [`Container::scan_files`].
+pub struct FilePage {
+    /// As [`Container::scan_objects`] gives them.
+    pub objects: Vec<ObjectId>,
+    /// Files of this page or earlier ones that have a body, and for which [`Object::is_split`] is true now, or fails.
+    pub split: Vec<ObjectId>,
+}
+
 impl Container {
-    /// Gives `visit` the files of a snapshot for which [`Object::is_split`] is true now, or fails. A file may come several times.
+    /// Gives `visit` the objects and the split files of a snapshot. Each may come several times.
     ///
     /// # Errors
     /// As [`Container::scan_objects`].
-    pub async fn scan_split(
+    pub async fn scan_files(
         self: &Arc<Self>,
         context: &Rc<Context>,
         epoch: Epoch,
-        mut visit: impl FnMut(ObjectId),
+        mut visit: impl FnMut(FilePage) -> Result<()>,
     ) -> Result<()> {
         let mut bodies = BTreeSet::new();
         let collect = async |parts: Vec<ObjectId>| {
-            bodies.extend(parts.into_iter().filter(|oid| !oid.is_head() && head::of(*oid).is_some()));
-            if bodies.len() >= BATCH {
-                self.find_split(context, std::mem::take(&mut bodies), &mut visit).await;
-            }
-            Ok(())
+            bodies.extend(parts.iter().filter(|oid| self.has_heads() && !oid.is_head() && head::of(**oid).is_some()));
+            let due = if bodies.len() >= BATCH { std::mem::take(&mut bodies) } else { BTreeSet::new() };
+            let split = self.find_split(context, due).await;
+            visit(FilePage { objects: parts.into_iter().map(ObjectId::file).collect(), split })
         };
-        if self.has_heads() {
-            self.scan_parts(context, epoch, collect).await?;
-        }
-        self.find_split(context, bodies, &mut visit).await;
-        Ok(())
+        self.scan_parts(context, epoch, collect).await?;
+        visit(FilePage { objects: Vec::new(), split: self.find_split(context, bodies).await })
     }
 
-    async fn find_split(
-        self: &Arc<Self>,
-        context: &Rc<Context>,
-        oids: BTreeSet<ObjectId>,
-        visit: &mut impl FnMut(ObjectId),
-    ) {
-        let open = |oid| Object::open(self, oid, OPEN_RO | OPEN_NEVER_PUNCHED).inspect_err(|_| visit(oid)).ok();
+    async fn find_split(self: &Arc<Self>, context: &Rc<Context>, oids: BTreeSet<ObjectId>) -> Vec<ObjectId> {
+        let mut found = Vec::new();
+        let open = |oid| Object::open(self, oid, OPEN_RO | OPEN_NEVER_PUNCHED).inspect_err(|_| found.push(oid)).ok();
         let files = Vec::from_iter(oids.into_iter().filter_map(open));
         let moved = moved_heads(context, &files).await;
         let rest = files.iter().filter(|file| !moved.contains(&file.oid));
         let asked = rest.map(async |file| (Box::pin(file.is_split(context)).await != Ok(false)).then_some(file.oid));
-        let found: Vec<_> = stream::iter(asked).buffer_unordered(CONCURRENT_SHARDS).collect().await;
-        found.into_iter().flatten().for_each(visit);
+        let answers: Vec<_> = stream::iter(asked).buffer_unordered(CONCURRENT_SHARDS).collect().await;
+        found.extend(answers.into_iter().flatten());
+        found
     }
 }

@@ -87,7 +87,7 @@ losses(daos_handle_t coh)
 	CHECK(!pending);
 	CHECK_RC(daos_file_mend_split(coh, oid), -DER_NO_PERM);
 	CHECK_RC(daos_cont_scan_objects(coh, 1, NULL, NULL), -DER_INVAL);
-	CHECK_RC(daos_cont_scan_split(coh, 1, NULL, NULL), -DER_INVAL);
+	CHECK_RC(daos_cont_scan_files(coh, 1, NULL, NULL), -DER_INVAL);
 	CHECK_RC(daos_cont_losses(coh, NULL, &pending), -DER_INVAL);
 	CHECK_RC(daos_cont_forget_losses(DAOS_HDL_INVAL, NULL), -DER_NO_HDL);
 }

@@ -4,7 +4,7 @@
 //! directory leads to. Nothing is written to find them.
 //!
 //! Cost: a message for each directory, for every few hundred entries or shards, and for each file with hard links. Memory grows only with
-//! the damage that is found.
+//! the damage that is found; with `verify` or after a loss also with the files that have hard links.
 //!
 //! A damaged object is reported, and the check goes on. Where names may be missing, what has none is never removed.
 
@@ -135,18 +135,14 @@ pub fn check_with_progress(
     }
     let dfs = Dfs::mount(pool, cont.as_ref(), libc::O_RDWR | MODE_BALANCED as i32, u64::MAX)?;
     let snapshot = TemporarySnapshot::new(cont.as_ref())?;
-    let (mut inventory, mut may_be_split) = (Inventory::of(&snapshot)?, HashSet::new());
-    snapshot.each_split_file(&mut |oid| {
-        may_be_split.insert(oid);
-        Ok(())
-    })?;
+    let mut inventory = Inventory::of(&snapshot)?;
     let (found, reported) = Default::default();
     let mut check = Check {
         dfs: &dfs,
         snapshot,
         objects: inventory.unmarked()?.count()?,
         inventory,
-        may_be_split,
+        examined_links: HashSet::new(),
         wanted,
         say,
         show,
@@ -175,7 +171,8 @@ struct Check<'a> {
     snapshot: TemporarySnapshot,
     objects: u64,
     inventory: Inventory,
-    may_be_split: HashSet<ObjectId>,
+    /// The shared inodes of the files with hard links that were examined, if objects are.
+    examined_links: HashSet<ObjectId>,
     wanted: &'a Wanted,
     say: &'a mut dyn FnMut(String),
     show: &'a mut dyn FnMut(Progress),
@@ -236,6 +233,9 @@ impl Check<'_> {
             if let Some(shared) = inode.shared() {
                 let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
                 self.inventory.add_name(shared, parent, name, inode)?;
+                if (self.has_losses || self.wanted.verify) && !self.examined_links.insert(shared) {
+                    return Ok(());
+                }
                 self.mark(shared, path)?;
             }
             match damage::own_object(inode) {
@@ -250,7 +250,7 @@ impl Check<'_> {
 
     fn look_for_split(&mut self, entry: &Inode, path: &[u8]) -> Result<()> {
         let oid = entry.oid;
-        if entry.kind() != libc::S_IFREG || self.reported.contains(&oid) || !self.may_be_split.remove(&oid) {
+        if entry.kind() != libc::S_IFREG || self.reported.contains(&oid) || !self.inventory.suspects.remove(&oid) {
             return Ok(());
         }
         match self.dfs.cont.is_split(oid) {

@@ -128,6 +128,9 @@ pub(super) fn finding_of(oid: ObjectId, path: &[u8], errno: Errno) -> Result<Fin
     Ok(Finding::of(oid, path, error)?)
 }
 
+/// Directories that a walk remembers after it has left them.
+const REMEMBERED_MAX: usize = 1 << 19;
+
 /// How far down a walk goes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Depth {
@@ -145,7 +148,8 @@ struct Entered {
 
 /// Visits the entries that are left below a directory, with their parents and paths; the directories that couldn't be listed to their end.
 ///
-/// It keeps a page of entries for each level. A directory that damage has put below itself isn't entered again.
+/// It keeps a page of entries for each level. Damage can give a directory several names: it is never entered below itself, and only once
+/// if it is among the first [`REMEMBERED_MAX`].
 pub(super) fn walk_paths(
     dfs: &Dfs,
     top: ObjectId,
@@ -159,7 +163,7 @@ pub(super) fn walk_paths(
         anchor: Anchor::default(),
         entries: Vec::new().into_iter(),
     };
-    let (mut stack, mut ancestors) = (vec![enter(top, top_path)], HashSet::from([top]));
+    let (mut stack, mut entered) = (vec![enter(top, top_path)], HashSet::from([top]));
     let (mut path, mut unlisted) = (top_path.to_vec(), Vec::new());
     while let Some(Entered { oid, path_bytes, anchor, entries }) = stack.last_mut() {
         path.truncate(*path_bytes);
@@ -167,7 +171,7 @@ pub(super) fn walk_paths(
             let is_directory = inode.kind() == libc::S_IFDIR;
             path.extend(name.into_iter().chain(is_directory.then_some(b'/')));
             visit(*oid, &path, &inode)?;
-            if is_directory && depth == Depth::Tree && ancestors.insert(inode.oid) {
+            if is_directory && depth == Depth::Tree && entered.insert(inode.oid) {
                 stack.push(enter(inode.oid, &path));
             }
             continue;
@@ -182,7 +186,9 @@ pub(super) fn walk_paths(
                 Err(errno) => unlisted.push(finding_of(*oid, &path, errno)?),
             }
         }
-        ancestors.remove(oid);
+        if entered.len() > REMEMBERED_MAX {
+            entered.remove(oid);
+        }
         stack.pop();
     }
     Ok(unlisted)

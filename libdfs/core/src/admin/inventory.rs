@@ -6,6 +6,7 @@ use super::sorter::{Sorted, Sorter};
 use crate::layout::entry::{INODE_BYTES, Inode};
 use daos_api::{ObjectTable, TemporarySnapshot};
 use daos_common::{ObjectId, Result};
+use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 
 const ID_BYTES: usize = 16;
@@ -27,13 +28,18 @@ pub(super) struct Inventory {
     marked: Sorter<ID_BYTES>,
     names: Sorter<NAME_BYTES>,
     hasher: RandomState,
+    /// Files that may be split.
+    pub(super) suspects: HashSet<ObjectId>,
 }
 
 impl Inventory {
     /// Lists the objects of a snapshot. None is marked.
     pub(super) fn of(snapshot: &TemporarySnapshot) -> Result<Inventory> {
         let mut inventory = Inventory::default();
-        snapshot.each_object(&mut |oid| inventory.objects.insert(encode(oid)))?;
+        snapshot.scan(&mut |objects, split| {
+            inventory.suspects.extend(split);
+            objects.iter().try_for_each(|oid| inventory.objects.insert(encode(*oid)))
+        })?;
         Ok(inventory)
     }
 

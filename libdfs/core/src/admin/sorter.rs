@@ -1,4 +1,5 @@
 //! A sorted set of fixed-size records in bounded memory. What doesn't fit goes to an unnamed file in `TMPDIR`, as sorted runs.
+//! Where no file can be made there, as on a read-only root, all stays in memory.
 //!
 //! Records can still be added after it was read, and each reading merges the runs again.
 
@@ -17,6 +18,7 @@ const MEMORY_BYTES: usize = if cfg!(test) { 256 } else { 8 << 20 };
 pub(super) struct Sorter<const N: usize> {
     unwritten: Vec<[u8; N]>,
     runs: Vec<StoredRun>,
+    has_no_file: bool,
 }
 
 #[derive(Clone)]
@@ -30,14 +32,20 @@ impl<const N: usize> Sorter<N> {
     /// Those of the temporary file, as in all functions here.
     pub(super) fn insert(&mut self, record: [u8; N]) -> Result<()> {
         self.unwritten.push(record);
-        if self.unwritten.len() * N < MEMORY_BYTES {
+        if self.unwritten.len() * N < MEMORY_BYTES || self.has_no_file {
             return Ok(());
         }
         self.unwritten.sort_unstable();
         self.unwritten.dedup();
         let (file, start) = match self.runs.last() {
             Some(last) => (last.file.clone(), last.bytes.end),
-            None => (Rc::new(tempfile::tempfile().map_err(failed)?), 0),
+            None => {
+                let Ok(file) = tempfile::tempfile() else {
+                    self.has_no_file = true;
+                    return Ok(());
+                };
+                (Rc::new(file), 0)
+            }
         };
         file.write_all_at(self.unwritten.as_flattened(), start).map_err(failed)?;
         self.runs.push(StoredRun { file, bytes: start..start + (self.unwritten.len() * N) as u64 });
