@@ -1,13 +1,16 @@
 //! The sources' lists of a container's objects, merged in the order of the store.
 //!
 //! An object that no source lists is gone. The source that is furthest behind is always asked next, so that is known for all objects
-//! before its position, and only about a page of each source has to be remembered.
+//! before its position. Others are asked with it, since each scans only while it is asked, unless much has to be remembered already.
 
 use daos_common::{Epoch, UnitOid};
 use daos_wire::diff::order;
 use daos_wire::rebuild::RebuildScanReply;
 use daos_wire::tx::TxTarget;
 use std::collections::BTreeSet;
+
+/// While so many shards are remembered, only the source that is furthest behind is asked.
+const SHARDS_AHEAD: usize = if cfg!(test) { 100 } else { 1 << 17 };
 
 /// How far a source has been listed.
 #[derive(Clone, Copy)]
@@ -64,12 +67,12 @@ impl Listings {
         self.unfinished.extend(page.next.is_some().then_some(Cursor { after: page.next, listed, left, ..cursor }));
     }
 
-    /// Takes the cursor that is furthest behind. All objects [before](is_before) it have been listed.
-    pub(super) fn take_next(&mut self) -> Option<Cursor> {
+    /// Takes up to `limit` cursors that are furthest behind, in order. All objects [before](is_before) the first have been listed.
+    pub(super) fn take_next(&mut self, limit: usize) -> Vec<Cursor> {
         assert_eq!(self.begun, self.sources, "every source has a position");
-        let position = |index: &usize| self.unfinished[*index].after.map(|oid| oid.sort_key());
-        let index = (0..self.unfinished.len()).min_by_key(position)?;
-        Some(self.unfinished.swap_remove(index))
+        self.unfinished.sort_by_key(|cursor| cursor.after.map(|oid| oid.sort_key()));
+        let count = if self.shards.len() < SHARDS_AHEAD { limit } else { 1 };
+        self.unfinished.drain(..count.min(self.unfinished.len())).collect()
     }
 
     /// Whether a shard is known not to be listed so far.
@@ -103,7 +106,8 @@ mod tests {
     use daos_common::{ObjectId, Rank};
     use rand::{Rng, SeedableRng, rngs::StdRng};
 
-    /// Aim: a shard counts as gone only if no source lists it, and a few pages are remembered however many there are.
+    /// Aim: a shard counts as gone only if no source lists it, several sources scan at once, and memory is bounded even if one
+    /// has far more than the others.
     #[test]
     fn the_merge_is_complete_and_bounded() {
         const SOURCES: u32 = 4;
@@ -113,7 +117,10 @@ mod tests {
         let mut random = StdRng::seed_from_u64(seed);
         let oid =
             |number: u32| UnitOid { oid: ObjectId { lo: (number / 3).into(), hi: 0 }, shard: number % 3, layout: 0 };
-        let owners = Vec::from_iter((0..3000).map(|number| (oid(number), random.random_range(0..=SOURCES))));
+        let owners = Vec::from_iter(
+            (0..3000)
+                .map(|number| (oid(number), random.random_range(0..=3 * SOURCES).min(SOURCES + 1) % (SOURCES + 1))),
+        );
         let list = |listings: &mut Listings, cursor: Cursor| {
             let own = owners.iter().filter(|(_, owner)| *owner == cursor.source.target).map(|(oid, _)| *oid);
             let is_new = |oid: &UnitOid| Some(oid.sort_key()) > cursor.after.map(|after| after.sort_key());
@@ -123,14 +130,17 @@ mod tests {
         };
         let (mut listings, mut local) = (Listings::new(SOURCES as usize, Epoch::MAX), owners.iter().peekable());
         (0..SOURCES).for_each(|target| list(&mut listings, Cursor::first(TxTarget { rank: Rank(0), target })));
-        while let Some(cursor) = listings.take_next() {
-            while let Some((oid, owner)) = local.next_if(|(oid, _)| is_before(*oid, &cursor)) {
+        let mut most_at_once = 0;
+        while let cursors @ [hindmost, ..] = &listings.take_next(3)[..] {
+            while let Some((oid, owner)) = local.next_if(|(oid, _)| is_before(*oid, hindmost)) {
                 assert_eq!(listings.lacks(*oid), *owner == SOURCES);
             }
-            listings.forget_before(&cursor);
-            list(&mut listings, cursor);
-            assert!(listings.shards.len() <= SOURCES as usize * PAGE + 3);
+            listings.forget_before(hindmost);
+            cursors.iter().for_each(|cursor| list(&mut listings, *cursor));
+            most_at_once = most_at_once.max(cursors.len());
+            assert!(listings.shards.len() <= SHARDS_AHEAD + 2 * SOURCES as usize * PAGE);
         }
+        assert_eq!(most_at_once, 3);
         assert!(local.all(|(oid, owner)| listings.lacks(*oid) == (*owner == SOURCES)));
     }
 }

@@ -200,10 +200,13 @@ impl Rebuilding<'_> {
     async fn replace_stale_dkeys(&self, object: Pulled<'_>) -> Result<Option<Vec<Replayed>>> {
         let Pulled { cont, opened, entry, layout, sources, .. } = object;
         let (vos, own, whole_until) = (&opened.vos, &made_of(cont, entry)?, self.whole_until(opened, entry));
-        let is_torn = own.iter().any(|oid| vos.rebuild_log().is_torn(*oid) != Ok(false));
         // After a loss, the sources may have a history that doesn't continue the one here.
         let has_lost = !matches!(self.shard.map.lost_groups(cont.cont), Ok(None));
-        if whole_until == 0 || is_torn || has_lost || !self.has_old_copy(opened, entry)? {
+        if whole_until == 0 || has_lost || !self.has_old_copy(opened, entry)? || is_torn(cont, opened, entry)? {
+            return Ok(None);
+        }
+        // An engine of release 0.3 would verify its whole shard for each batch.
+        if !self.group_takes_lists(object).await? {
             return Ok(None);
         }
         let comparison = Comparison { order: entry.own.oid.dkey_order(), whole_until, is_replica: layout.needed == 1 };
@@ -225,6 +228,18 @@ impl Rebuilding<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Whether all that [verify](Rebuilding::check_sources) an object know [`RebuildPullRequest::dkeys`].
+    async fn group_takes_lists(&self, Pulled { cont, entry, layout, .. }: Pulled<'_>) -> Result<bool> {
+        let takes_lists = async |SourceShard { target, oid }| {
+            if !self.target.peers.knows_to_speak(target, BATCHES_SINCE) {
+                // Its answer tells its version.
+                self.ask_versions(target, RebuildPullRequest { times_only: true, ..self.request(cont, oid) }).await?;
+            }
+            Ok::<_, Error>(self.target.peers.knows_to_speak(target, BATCHES_SINCE))
+        };
+        Ok(!try_join_all(whole_shards(entry, layout).map(takes_lists)).await?.contains(&false))
     }
 
     /// Discards the versions here, and writes those of the sources.
@@ -292,7 +307,9 @@ impl Rebuilding<'_> {
         history.note_written(until);
         if old == Old::Discard {
             let objects = made_of(cont, entry)?;
-            self.note_torn(opened, &objects).await?;
+            if !entry.blank {
+                self.note_torn(opened, &objects).await?;
+            }
             for oid in objects {
                 self.discard(opened, Discard::object(oid, until).of_dkeys(dkeys.cloned())).await?;
             }
@@ -451,17 +468,11 @@ impl Rebuilding<'_> {
 
     /// Has the group verify an object before the old copy is discarded here: their repair may need it.
     async fn check_sources(&self, Pulled { cont, entry, layout, dkeys, .. }: Pulled<'_>) -> Result<()> {
-        let check = async |place: &ShardPlace| {
-            let (to, oid) =
-                (TxTarget { rank: place.rank, target: place.index }, UnitOid { shard: place.shard, ..entry.own });
-            let has_parity = layout.needed > 1 && place.shard % layout.group_size >= layout.needed;
+        let check = async |SourceShard { target: to, oid }| {
+            let has_parity = layout.needed > 1 && oid.shard % layout.group_size >= layout.needed;
             for oid in [oid].into_iter().chain(has_parity.then(|| oid.parity())) {
-                let mut request = RebuildPullRequest { check_only: true, ..self.request(cont, oid) };
-                if dkeys.is_some() && !self.target.peers.knows_to_speak(to, BATCHES_SINCE) {
-                    // Its answer tells its version.
-                    self.ask_versions(to, RebuildPullRequest { times_only: true, ..request.clone() }).await?;
-                }
-                request.dkeys = dkeys.filter(|_| self.target.peers.knows_to_speak(to, BATCHES_SINCE)).cloned();
+                let mut request =
+                    RebuildPullRequest { check_only: true, dkeys: dkeys.cloned(), ..self.request(cont, oid) };
                 loop {
                     request.pass = self.ask_versions(to, request.clone()).await?.answer.pass;
                     if request.pass == 0 {
@@ -472,8 +483,7 @@ impl Rebuilding<'_> {
             }
             Ok(())
         };
-        let group = layout.group(entry.own.place() / layout.group_size);
-        try_join_all(group.iter().filter(|place| !place.failed && !place.rebuilding).map(check)).await.map(drop)
+        try_join_all(whole_shards(entry, layout).map(check)).await.map(drop)
     }
 
     /// The request that begins a pass over a shard.
@@ -573,6 +583,20 @@ impl Rebuilding<'_> {
             self.target.runtime.sleep(Duration::ZERO).await;
         }
     }
+}
+
+/// The shards of an entry's group that are in service.
+fn whole_shards(entry: &RebuildEntry, layout: &Layout) -> impl Iterator<Item = SourceShard> {
+    let group = layout.group(entry.own.place() / layout.group_size);
+    group.iter().filter(|place| !place.failed && !place.rebuilding).map(|place| SourceShard {
+        target: TxTarget { rank: place.rank, target: place.index },
+        oid: UnitOid { shard: place.shard, ..entry.own },
+    })
+}
+
+/// Whether an earlier attempt has begun to replace the copy here, and hasn't finished.
+pub(super) fn is_torn(cont: &RebuildCont, opened: &Opened, entry: &RebuildEntry) -> Result<bool> {
+    made_of(cont, entry)?.into_iter().try_fold(false, |any, oid| Ok(any || opened.vos.rebuild_log().is_torn(oid)?))
 }
 
 /// How an object is made from others, if its source is a shard with other data.

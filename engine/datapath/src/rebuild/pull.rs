@@ -18,7 +18,7 @@
 
 use super::listings::{Cursor, Listings, is_before};
 use super::migrate::is_from_all_columns;
-use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, Versions, made_of, stripes};
+use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, Versions, is_torn, made_of, stripes};
 use super::pace::Pace;
 use super::progress::Progress;
 use super::source::await_older_transactions;
@@ -414,10 +414,10 @@ impl Rebuilding<'_> {
             pull_pages(&mut listings, some.iter().copied().map(Cursor::first).collect()).await?;
         }
         let mut compared = None;
-        while let Some(cursor) = listings.take_next() {
-            self.drop_unlisted(cont, opened, &listings, &mut compared, Some(&cursor)).await?;
-            listings.forget_before(&cursor);
-            pull_pages(&mut listings, vec![cursor]).await?;
+        while let cursors @ [hindmost, ..] = &listings.take_next(ASKED_AT_ONCE)[..] {
+            self.drop_unlisted(cont, opened, &listings, &mut compared, Some(hindmost)).await?;
+            listings.forget_before(hindmost);
+            pull_pages(&mut listings, cursors.to_vec()).await?;
         }
         self.drop_unlisted(cont, opened, &listings, &mut compared, None).await
     }
@@ -500,7 +500,10 @@ impl Rebuilding<'_> {
     ) -> Result<Vec<RebuildEntry>> {
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
         for entry in entries {
-            let is_unchanged = entry.changed <= self.whole_until(opened, &entry) && opened.vos.has_object(entry.own)?;
+            // Replicas can differ in what counts as a change, so an attempt with another source may have begun to replace it.
+            let is_unchanged = entry.changed <= self.whole_until(opened, &entry)
+                && opened.vos.has_object(entry.own)?
+                && !is_torn(cont, opened, &entry)?;
             // An unchanged shard is never discarded: after an interruption its rest would pass for all of it. Nor is it noted as whole
             // while another data shard may still list a change.
             let is_left_alone = is_unchanged && (self.own.spared == Spared::None || is_from_all_columns(cont, &entry)?);

@@ -9,15 +9,15 @@ use daos_common::{Result, UnitOid};
 use daos_fabric::Incoming;
 use daos_failpoints::fail_point;
 use daos_failpoints::planted::{self, Bug};
-use daos_vos::{Changes, Place, Versions};
+use daos_vos::{Change, Changes, Place, Versions};
 use daos_wire as wire;
 use daos_wire::rebuild::{PulledVersions, RebuildPullSmallRequest};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::rc::Rc;
 
-/// A small object has less data than this.
+/// A small object has less data than this, and fewer bytes of keys.
 const OBJECT_BYTES: u64 = 128 << 10;
-/// An answer ends after so much data, or so many changes.
+/// An answer ends after so many bytes of data and keys, or so many changes.
 const ANSWER_BYTES: u64 = 2 << 20;
 const ANSWER_CHANGES: usize = 2048;
 /// Objects that are read at once, and that are looked at between requests of clients.
@@ -44,11 +44,13 @@ pub(crate) async fn serve(target: &Rc<Target>, incoming: &Incoming) -> Result<(V
         let must_wait = is_locked || shard.repairs.has_object(oid) || until < shard.passes.aggregated_to.get();
         let mut pass = Versions::new(oid, until);
         let found = if must_wait { None } else { opened.vos.versions(&mut pass, OBJECT_BYTES, changes_at_once())? };
-        if let Some(found) = found.as_ref().filter(|_| pass.is_complete()) {
-            bytes += found.data.iods.iter().flat_map(|data| &data.places).map(Place::len).sum::<u64>();
+        let is_small = pass.is_complete() && found.as_ref().map_or(0, key_bytes) < OBJECT_BYTES;
+        if let Some(found) = found.as_ref().filter(|_| is_small) {
+            bytes +=
+                key_bytes(found) + found.data.iods.iter().flat_map(|data| &data.places).map(Place::len).sum::<u64>();
             changes += found.changes.len();
         }
-        passes.push(pass.is_complete().then_some(Whole { oid, found }));
+        passes.push(is_small.then_some(Whole { oid, found }));
         if bytes >= ANSWER_BYTES || changes >= ANSWER_CHANGES {
             break;
         } else if passes.len() % AT_ONCE == 0 {
@@ -70,4 +72,13 @@ pub(crate) async fn serve(target: &Rc<Target>, incoming: &Incoming) -> Result<(V
     let body_len = answer.len();
     answer.reserve(bytes as usize);
     Ok((wire::encode_behind(answer, &pulled)?, body_len))
+}
+
+/// Each change is sent with its keys.
+fn key_bytes(found: &Changes) -> u64 {
+    let of_change = |change: &Change| match change {
+        Change::Punch { dkey, akey, .. } => dkey.iter().chain(akey).map(|key| key.len()).sum(),
+        Change::Update { dkey, iod, .. } => dkey.len() + iod.akey.len(),
+    };
+    found.changes.iter().map(of_change).sum::<usize>() as u64
 }

@@ -50,7 +50,11 @@ pub(crate) struct RootExtension {
 
 /// See [`crate::VosPool::tracked_since`].
 pub(crate) fn tracked_since(mem: &Arena) -> Result<Option<Hlc>> {
-    Ok(if mem.layout().format < Format::V9 || !mem.is_tracked()? { None } else { RootExtension::read(mem)?.tracked_since })
+    Ok(if mem.layout().format < Format::V9 || !mem.is_tracked()? {
+        None
+    } else {
+        RootExtension::read(mem)?.tracked_since
+    })
 }
 
 impl RootExtension {
