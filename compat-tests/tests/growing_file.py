@@ -10,6 +10,7 @@ import threading
 import time
 
 RECORD = b"x" * 40
+HALF = mmap.PAGESIZE // 2
 SECONDS = float(sys.argv[1])
 random.seed(1)
 
@@ -78,31 +79,49 @@ def sizes(flags):
     repeat(lambda: os.write(here, RECORD), others)
 
 
-def evicted_pages():
-    """A follower finds no zeros, although the last page is dropped and read again while a write to it is on its way to dfuse."""
-    here, _, reader = open_all("evicted", 0)
-    half = b"x" * (mmap.PAGESIZE // 2)
-    os.write(here, half)
+def slow_source():
+    """A function that gives half a page of x. A write of it waits for a page fault on the other mount."""
     remote = os.open(sys.argv[3], os.O_RDWR | os.O_TMPFILE)
-    os.write(remote, half)
-    mapping = mmap.mmap(remote, len(half), prot=mmap.PROT_READ)
+    mapping = mmap.mmap(remote, os.write(remote, b"x" * HALF), prot=mmap.PROT_READ)
 
-    def own():
+    def evicted():
         mapping.madvise(mmap.MADV_DONTNEED)
         os.posix_fadvise(remote, 0, 0, os.POSIX_FADV_DONTNEED)
-        os.pread(reader, 1, os.lseek(here, 0, os.SEEK_CUR) - 1)
-        # Between its two pages, the write waits for a page fault on the other mount.
-        os.writev(here, [half, mapping])
+        return mapping
 
-    source, sink = os.pipe()
-    uncached = os.open(f"/proc/self/fd/{reader}", os.O_RDONLY | os.O_APPEND)
+    return evicted
+
+
+def evictor(file):
+    """A function that drops a file's pages, even those that a write refers to."""
+    uncached = os.open(f"/proc/self/fd/{file}", os.O_RDONLY | os.O_APPEND)
     c_library = ctypes.CDLL(None)
     c_library.mmap.restype = ctypes.c_void_p
 
-    def others(offset):
-        # Mapping such a descriptor drops even the pages that a write refers to. Python's mmap would ask dfuse for the size.
+    def evict():
+        # Python's mmap would ask dfuse for the size.
         address = c_library.mmap(None, ctypes.c_size_t(1), mmap.PROT_READ, mmap.MAP_PRIVATE, uncached, ctypes.c_long(0))
         assert c_library.munmap(ctypes.c_void_p(address), ctypes.c_size_t(1)) == 0
+
+    return evict
+
+
+def evicted_pages():
+    """A follower finds no zeros, although the last page is dropped and read again while a write to it is on its way to dfuse."""
+    here, _, reader = open_all("evicted", 0)
+    half = b"x" * HALF
+    os.write(here, half)
+    slow, evict = slow_source(), evictor(reader)
+
+    def own():
+        second = slow()
+        os.pread(reader, 1, os.lseek(here, 0, os.SEEK_CUR) - 1)
+        os.writev(here, [half, second])
+
+    source, sink = os.pipe()
+
+    def others(offset):
+        evict()
         for _ in range(random.randrange(50)):
             sent = os.sendfile(sink, reader, offset, mmap.PAGESIZE)
             assert os.read(source, sent) == b"x" * sent, f"zeros behind {offset}"

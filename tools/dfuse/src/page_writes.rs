@@ -4,6 +4,8 @@
 //! for the write. Otherwise the new page would lack it, and a mapping could write the old bytes back.
 //!
 //! The read may even reach dfuse before the write does. Then the write's pages are dropped before it is answered ([`crate::overtaken`]).
+//! If a mapping has stored to such a page, its old bytes are written back. They can't be corrected: dfuse gets the same requests when the
+//! page had the write, and the mapping has put the old bytes back on purpose.
 
 use crate::sync::locked;
 use std::collections::VecDeque;
