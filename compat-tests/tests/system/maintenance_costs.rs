@@ -78,3 +78,36 @@ fn incremental_backup() {
         assert!(requests < 20, "{requests} RPCs among {files} files");
     }
 }
+
+/// Aim: a copy of files that are larger than a chunk leaks no object, also where a crowded directory refuses a batch.
+#[test]
+fn copy_into_small_chunks() {
+    let system = System::start_in_memory(&["--targets", "2", "--size", "256M"]);
+    daos(&system, "container create dev work --type=POSIX --chunk-size=16KiB");
+    for (numbers, bytes) in [(0..4200, 1), (4200..4300, 40_000)] {
+        make_files(&system, numbers, bytes);
+        daos(&system, COPY);
+    }
+    let found = ask(&system, "daos", &["filesystem", "check", "dev", "work"]);
+    assert_eq!([&found["entries"], &found["leaked"]], [4301, 0], "{found}");
+}
+
+/// Aim: on a terminal, copy, check and clone show their totals and the time that is left.
+#[test]
+fn long_commands_show_the_time_left() {
+    let system = System::start_in_memory(&["--targets", "1", "--size", "256M"]);
+    daos(&system, "container create dev work --type=POSIX");
+    make_files(&system, 0..4000, 10);
+    let clone = "container clone --src daos://dev/work --dst daos://dev/clone";
+    for (command, total) in [
+        (COPY, " of 4000 files, about "),
+        ("filesystem check dev work", " objects, about "),
+        (clone, " objects, about "),
+    ] {
+        let line = format!("stty cols 300 rows 24; daos {}", command.replace('~', &system.dir().display().to_string()));
+        let output =
+            system.command("script").env("TERM", "xterm").args(["-qec", &line, "/dev/null"]).output().expect("script");
+        let shown = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && shown.contains(total) && shown.contains(" left"), "{command}: {shown}");
+    }
+}

@@ -4,11 +4,14 @@ use crate::Scene;
 use daos_client::api::array::Range;
 use daos_client::{Array, UserMemory, View};
 use daos_common::pool_map::{ComponentState, Wanted};
+use daos_vos::Discard;
 use futures_util::future::join_all;
 use std::time::Duration;
 
 const CHUNK: u64 = 32 << 10;
 const CHUNKS: u64 = 400;
+/// What a target sends now and then to try its links with large frames.
+const PROBE_BYTES: u64 = 25_000;
 
 impl Scene {
     async fn write_bytes_of(&self, file: &Array, index: u64, cells: u64, byte: u8) {
@@ -48,8 +51,8 @@ fn check_returns(ranks: u32, class: &'static str) {
             scene.exclude_when_settled(rank).await;
             scene.write_bytes_of(&file, 77 * CHUNK + 5, 1, 2 + rank as u8).await;
             let [_, bytes] = scene.cost_of_return(rank).await;
-            // Under 4 MiB for 1,600 chunks of 1 MiB.
-            assert!(bytes < 3 * CHUNK + 100 * CHUNKS, "{bytes} bytes for rank {rank}");
+            // That is under 4 MiB for 1,600 chunks of 1 MiB.
+            assert!(bytes < 3 * CHUNK + 100 * CHUNKS + PROBE_BYTES * u64::from(2 * ranks), "{bytes} bytes for rank {rank}");
             file.object().verify(&scene.client.context, 0).await.unwrap();
         }
     });
@@ -71,6 +74,32 @@ fn a_decoded_shard_gets_what_it_missed() {
 #[test]
 fn a_spared_shard_gets_what_it_missed() {
     check_returns(4, "EC_2P1G1");
+}
+
+/// Aim: a copy that an interrupted attempt has begun to replace is pulled again, even from a source for which nothing has changed.
+#[test]
+fn a_torn_copy_is_not_kept() {
+    const OBJECTS: u64 = 8;
+    Scene::play(2, 1, "RP_2G1", async |scene| {
+        for number in 0..OBJECTS {
+            scene.write(number, b"kept", 1).await;
+            scene.write(number, b"dropped", 1).await;
+        }
+        scene.exclude_when_settled(1).await;
+        let store = scene.world.store("tank", 1).unwrap();
+        let cont = store.container(scene.client.container.uuid(), false).unwrap();
+        let copies = cont.objects(None, 100).unwrap();
+        assert!(!copies.is_empty());
+        for (oid, _) in copies {
+            cont.rebuild_log().note_torn(&[oid]).unwrap();
+            let mut pass = Discard::object(oid, u64::MAX).of_dkeys(Some(vec![b"dropped".to_vec()]));
+            while !cont.discard(&mut pass, 100).unwrap() {}
+        }
+        scene.cost_of_return(1).await;
+        for number in 0..OBJECTS {
+            assert_eq!(scene.open(number).unwrap().verify(&scene.client.context, 0).await.unwrap().akeys, 4);
+        }
+    });
 }
 
 /// Aim: small objects take at most 0.05 RPCs each. Over several pages of each source, those that were removed go and the others stay.
