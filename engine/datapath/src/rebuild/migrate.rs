@@ -307,9 +307,8 @@ impl Rebuilding<'_> {
         history.note_written(until);
         if old == Old::Discard {
             let objects = made_of(cont, entry)?;
-            if !entry.blank {
-                self.note_torn(opened, &objects).await?;
-            }
+            // Also if it is blank: by a later pool map it may not be.
+            self.note_torn(opened, &objects).await?;
             for oid in objects {
                 self.discard(opened, Discard::object(oid, until).of_dkeys(dkeys.cloned())).await?;
             }

@@ -36,7 +36,8 @@ use uuid::Uuid;
 
 /// Data and changes in one answer; they are read in one go, and requests of clients wait meanwhile.
 const ROOM_BYTES: u64 = 1 << 20;
-const CHANGES: usize = 128;
+/// Each comes with its dkey and akey, which may have 1 MiB, and a message has at most 256 MiB.
+const CHANGES: usize = 120;
 /// Changes when steps are to be small.
 const CHANGES_SMALL: usize = 4;
 /// About what a change takes in an answer besides its data.
