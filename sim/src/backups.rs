@@ -36,7 +36,12 @@ fn tell(seed: u64) -> Result<Outcome> {
         let mut base = SnapshotName::Epoch(container.create_snapshot(context, String::new()).await?);
         for (round, count) in ROUNDS.into_iter().enumerate() {
             let numbers = BTreeSet::from_iter((0..count).map(|_| random.random_range(1000..3000)));
-            for number in &numbers {
+            // In either order, a zone that is split has a half that isn't written again.
+            let mut ordered = Vec::from_iter(&numbers);
+            if round % 4 == 0 {
+                ordered.reverse();
+            }
+            for number in ordered {
                 write(&client, *number).await?;
             }
             if round == ROUNDS.len() / 2 {

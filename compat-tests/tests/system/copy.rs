@@ -46,11 +46,11 @@ fn color(path: &Path) -> Vec<u8> {
     value[..usize::try_from(size).unwrap_or(0)].to_vec()
 }
 
-/// A tree with what a copy must keep. `files` of up to 100,000 bytes each.
+/// A tree with what a copy must keep. `files` of up to 300,000 bytes each; the small ones are open only for a moment.
 fn make_tree(top: &Path, files: u32) {
     fs::create_dir_all(top.join("a/empty")).expect("folders");
     for index in 0..files {
-        let bytes: Vec<u8> = (0..index * 7919 % 100_000).map(|at| (at * 31 + index) as u8).collect();
+        let bytes: Vec<u8> = (0..index * 7919 % 300_000).map(|at| (at * 31 + index) as u8).collect();
         fs::write(top.join(if index % 2 == 0 { "a" } else { "" }).join(format!("f{index}")), bytes).expect("a file");
     }
     symlink("../f1", top.join("a/link")).expect("a link");
@@ -118,7 +118,7 @@ fn trees_there_and_back() {
     };
 
     // A container that isn't there yet is made; the copy lands in its root under its own name.
-    interrupt(copy("tree", "daos://dev/first"), &folder.path().join("tree"), 100);
+    interrupt(copy("tree", "daos://dev/first"), &folder.path().join("tree"), 70);
     let said = daos(&system, folder.path(), &["fs", "copy", "-s", "tree", "-d", "daos://dev/first"]);
     assert!(said.contains("Files:       301") && said.contains("Links:       1"), "{said}");
     assert!(said.contains("were there already"), "nothing was left of the first try: {said}");

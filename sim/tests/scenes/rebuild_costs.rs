@@ -52,7 +52,10 @@ fn check_returns(ranks: u32, class: &'static str) {
             scene.write_bytes_of(&file, 77 * CHUNK + 5, 1, 2 + rank as u8).await;
             let [_, bytes] = scene.cost_of_return(rank).await;
             // That is under 4 MiB for 1,600 chunks of 1 MiB.
-            assert!(bytes < 3 * CHUNK + 100 * CHUNKS + PROBE_BYTES * u64::from(2 * ranks), "{bytes} bytes for rank {rank}");
+            assert!(
+                bytes < 3 * CHUNK + 100 * CHUNKS + PROBE_BYTES * u64::from(2 * ranks),
+                "{bytes} bytes for rank {rank}"
+            );
             file.object().verify(&scene.client.context, 0).await.unwrap();
         }
     });

@@ -36,7 +36,10 @@ fn labels(site: &Site) -> Vec<String> {
 fn site_with_tree() -> Site {
     let site = Site::start(1);
     std::fs::create_dir(site.path("tree")).expect("made");
-    (0..100).for_each(|at| std::fs::write(site.path(&format!("tree/{at}")), vec![at; 9000]).expect("written"));
+    // A copy takes the small files in batches, and the others one by one.
+    for (at, bytes) in (0..100).zip([9000, 70_000].into_iter().cycle()) {
+        std::fs::write(site.path(&format!("tree/{at}")), vec![at; bytes]).expect("written");
+    }
     site.run("daos filesystem copy -s tree -d daos://dev/dev");
     site
 }
