@@ -4,7 +4,7 @@
 #   VOS_KEYS=10000000   dkeys in the store of part `store`: 4.5 GiB and a minute more
 #   SCALE=10            size of part `scale` in percent
 #   UPSTREAM=PREFIX     an installation of upstream, for the parts `disk`, `memory` and `redundant`
-# Those and `mounts` run only if they are named: they need root, and `mounts` installs CephFS and MooseFS (peers/compare.py).
+# Those, `mounts` and `maintenance` run only if they are named: they need root, and `mounts` installs CephFS and MooseFS (peers/compare.py).
 # What a part needs beside the system is installed (Redis, RocksDB) or built (fio with its dfs engine, once).
 . "$(dirname "$0")/../../scripts/strict.sh"
 tree=$(realpath "$(dirname "$0")/../..")
@@ -26,7 +26,7 @@ ssd=() one=() two=() tier=() six=() three=() alone=() peers=()
 for part in "$@"; do
     case $part in
     durable) ssd+=("$part") ;;
-    disk | memory | redundant | mounts) peers+=("$part") ;;
+    disk | memory | redundant | mounts | maintenance) peers+=("$part") ;;
     engine) two+=("$part") ;;
     fairness) tier+=("$part") ;;
     redundancy) six+=("$part") ;;

@@ -1,6 +1,7 @@
 """compare.py PART: runs PART.py on each of its systems, in alternating rounds. It needs root, and our programs in PATH.
 
-It prints a table, and keeps all figures in target/bench/PART.json. ROUNDS=5 and SYSTEMS="daos cephfs" choose what runs.
+It prints a table, and keeps all figures in target/bench/PART.json. ROUNDS=5 and SYSTEMS="daos cephfs" choose what runs. The "systems"
+of the part `maintenance` are numbers of files.
 Upstream takes part if UPSTREAM names the prefix that it is installed in.
 """
 
@@ -33,7 +34,7 @@ def measure(part: str, system: str) -> dict[str, float]:
 def main(part: str) -> None:
     known = PARTS[part].ours + PARTS[part].peers
     systems = os.environ.get("SYSTEMS", "").split() or [system for system in known if system != "upstream" or os.environ.get("UPSTREAM")]
-    count = os.environ.get("ROUNDS", "5")
+    count = os.environ.get("ROUNDS", str(PARTS[part].rounds))
     if unknown := [system for system in systems if system not in known]:
         sys.exit(f"SYSTEMS: {unknown[0]!r} is unknown; choose from {', '.join(known)}")
     if "upstream" in systems:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 TOP = Path(__file__).resolve().parents[3]
 RESULTS = TOP / "target/bench"
 HEADINGS = {"daos": "here", "write-back": "with write-back", "cephfs": "CephFS", "moosefs": "MooseFS", "fio": "fio", "upstream": "upstream"}
+HEADINGS |= {"100000": "100,000 files", "1000000": "1,000,000 files"}
 
 #: By system and row.
 Round = dict[str, dict[str, float]]
@@ -21,6 +22,7 @@ class Part(NamedTuple):
     yardsticks: list[str]
     #: Otherwise rates.
     has_times: bool
+    rounds: int = 5
 
 
 PARTS = {
@@ -28,13 +30,14 @@ PARTS = {
     "disk": Part(["daos"], ["upstream", "fio"], ["upstream", "fio"], has_times=False),
     "memory": Part(["daos"], ["upstream"], ["upstream"], has_times=False),
     "redundant": Part(["daos"], ["upstream"], ["upstream"], has_times=False),
+    "maintenance": Part(["100000", "1000000"], [], [], has_times=True, rounds=1),
 }
 
 
 def spread(values: list[float]) -> str:
     median = statistics.median(values)
     form = ",.0f" if median >= 20 else ".1f" if median >= 1 else ".2f"
-    return f"{median:{form}} ({min(values):{form}} to {max(values):{form}})"
+    return f"{median:{form}}" + (f" ({min(values):{form}} to {max(values):{form}})" if len(values) > 1 else "")
 
 
 def table(part: Part, rounds: list[Round]) -> str:
