@@ -39,7 +39,9 @@ def start(prefix: Path, directory: Path, engines: int, *, on_ssd: bool) -> None:
     # Clients would log to their standard output.
     os.environ["D_LOG_FILE"] = str(home / "client.log")
     shim = home / "shim.so"
-    run("cc", "-O2", "-Wall", "-shared", "-fPIC", f"-I{prefix}/include", "-o", shim, Path(__file__).with_name("upstream_shim.c"))
+    # Upstream installs the headers of SPDK in the second.
+    headers = [f"-I{prefix}/include", f"-I{prefix}/include/daos_srv"]
+    run("cc", "-O2", "-Wall", "-shared", "-fPIC", *headers, "-o", shim, Path(__file__).with_name("upstream_shim.c"))
     # The inherited sysfs lists the host's network interfaces.
     run("mount", "-t", "sysfs", "-o", "ro", "sysfs", "/sys")
 
