@@ -8,26 +8,36 @@ use crate::tx::sets::Committing;
 use crate::tx::view::View;
 use daos_common::Result;
 use daos_common::reach::Reach;
+use futures_util::future::join_all;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Widens each to what its home says, and further than it was: the shards of home may differ. Whether any could be.
+/// Widens those whose homes say that they are too narrow. If none does, all go to all groups: the shards of a home may differ. Whether
+/// any could be widened.
 ///
 /// # Errors
 /// As [`Object::open`].
 pub(super) async fn widen(context: &Rc<Context>, container: &Arc<Container>, work: &mut Committing) -> Result<bool> {
-    let mut is_wider = false;
-    for removal in work.removals.iter_mut().filter(|removal| removal.reach != Some(Reach::All)) {
-        let layout = place(container, removal.file)?;
+    let narrow = Vec::from_iter(work.removals.iter_mut().filter(|removal| removal.reach != Some(Reach::All)));
+    let layouts = narrow.iter().map(|removal| place(container, removal.file)).collect::<Result<Vec<_>>>()?;
+    let questions = narrow.iter().zip(&layouts).map(|(removal, layout)| {
         let body = Object::at(container, removal.file, OPEN_RO | OPEN_NEVER_PUNCHED, layout.clone());
-        let told = body.ask_reach(context, &View::Newest).await.ok();
-        let wider = Some(told.filter(|_| told > removal.reach).unwrap_or(Reach::All));
-        assert!(wider > removal.reach, "each attempt is wider than the last, so they end");
-        removal.reach = wider;
+        let believed = removal.reach;
+        async move {
+            let told = body.ask_reach(context, &View::Newest).await.unwrap_or(Reach::All);
+            (Some(told) > believed).then_some(told)
+        }
+    });
+    let mut wider = join_all(questions).await;
+    if wider.iter().all(Option::is_none) {
+        wider.fill(Some(Reach::All));
+    }
+    for ((removal, layout), reach) in narrow.into_iter().zip(layouts).zip(&wider).filter(|(_, reach)| reach.is_some()) {
+        assert!(*reach > removal.reach, "each attempt is wider than the last, so they end");
+        removal.reach = *reach;
         work.writes.retain(|write| !removal.has(write));
         work.writes.extend(removal.writes(|| layout.groups));
         work.layouts.insert(removal.file, layout);
-        is_wider = true;
     }
-    Ok(is_wider)
+    Ok(!wider.is_empty())
 }

@@ -2,7 +2,7 @@
 
 use daos_client::api::array::Range;
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
-use daos_client::{Array, Object, UserMemory, View};
+use daos_client::{Array, Object, Transaction, UserMemory, View};
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::Layout;
@@ -99,6 +99,39 @@ fn a_first_write_waits_for_home() {
         let (size, has_waited) = join(write, restart).await.0?;
         assert!(has_waited);
         assert_eq!(File::open(world, 1).await?.size().await, Ok(size));
+        Ok(())
+    });
+}
+
+/// Aim: where a transaction removes a small file and a wide one, only the wide one is punched beyond its home.
+#[test]
+fn a_wide_file_widens_no_other_removal() {
+    play(async |world| {
+        world.create_pool("tank", RANKS, 3).await?;
+        let writer = File::open(world, 0).await?;
+        for chunk in 0..100 {
+            writer.write_chunk(chunk).await?;
+        }
+        let wide = File::open(world, 1).await?;
+        let Client { container, context, .. } = &wide.client;
+        let class = wide.array.object().oid().class();
+        let oid = container.generate_oid(ObjectId { lo: 99, hi: 0 }, TYPE_BYTE_ARRAY, class, 0)?;
+        let small = Object::open(container, oid, OPEN_RW | OPEN_NEVER_PUNCHED)?;
+        let transaction = Transaction::open(container, 0)?;
+        for file in [&small, wide.array.object()] {
+            file.punch(context, View::In(transaction.clone()), 0).await?;
+        }
+        transaction.commit(context).await?;
+        world.sleep(Duration::from_secs(1)).await;
+
+        let ranks_with = |file| {
+            let stores =
+                (0..RANKS).filter_map(|rank| world.store("tank", rank)?.container(container.uuid(), false).ok());
+            stores.filter(|cont| cont.objects(None, 100).unwrap().iter().any(|(shard, _)| shard.oid == file)).count()
+        };
+        assert_eq!(ranks_with(wide.array.object().oid()), RANKS as usize);
+        assert!(ranks_with(oid) <= 1);
+        assert_eq!(File::open(world, 2).await?.size().await, Ok(0));
         Ok(())
     });
 }
