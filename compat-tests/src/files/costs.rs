@@ -5,6 +5,7 @@ use daos_api::{Anchor, PropList};
 use daos_common::placement::ObjectLayout;
 use daos_common::props::co;
 use daos_compat_tests::requests::Engines;
+use daos_dfs::admin::check::{Wanted, check};
 use daos_dfs::admin::cont;
 use daos_dfs::layout::superblock::Attributes;
 use daos_dfs::mount::dfs::Dfs;
@@ -101,6 +102,43 @@ pub fn spread(engines: &[String]) {
     });
     let mean = (2 * FILES / requests.len()) as u64;
     assert!(requests.iter().all(|count| (mean / 4..mean * 2).contains(count)), "{requests:?}");
+}
+
+/// A tree goes in few commits, and leaves nothing behind. A file that is open, or has a name elsewhere, keeps its data.
+pub fn tree_removal(engines: &[String]) {
+    for layout in [None, Some(ObjectLayout::Classic)] {
+        remove_a_tree(container(layout), engines);
+    }
+}
+
+fn remove_a_tree(place: Place, engines: &[String]) {
+    let dfs = place.mount(false);
+    let tree = open_folder(&dfs, &dfs.root, "tree", 0);
+    let directories = [open_folder(&dfs, &tree, "sub", 0), tree];
+    let files = Vec::from_iter((0..FILES).map(|name| create(&dfs, &directories[name % 2], &name.to_string())));
+    files.iter().for_each(|file| io::write_at(&dfs, file, 0, &DATA).expect("a write"));
+    let (wide, linked, held) = (&files[0], &files[1], &files[2]);
+    io::write_at(&dfs, wide, 10 << 20, &DATA).expect("a write");
+    for (parent, name) in [(&directories[1], "second"), (&directories[1], "third"), (&dfs.root, "outside")] {
+        names::link(&dfs, linked, parent, name.as_bytes()).expect("a link");
+    }
+    let hold = dfs.hold(held.oid);
+
+    let remove = || names::unlink(&dfs, &dfs.root, b"tree", true).expect("the tree goes");
+    let commits: u64 = engines_of(engines).commits_during(remove).iter().sum();
+    assert!(commits < FILES as u64 / 10, "{commits} commits");
+    assert_eq!(attr::stat(&dfs, &dfs.root, Some(b"outside")).expect("a stat").links, 1);
+    for file in [linked, held] {
+        let mut buffer = [0; DATA.len()];
+        assert_eq!((io::read_at(&dfs, file, 0, &mut buffer), buffer), (Ok(DATA.len()), DATA));
+    }
+
+    drop((hold, files, directories));
+    drop(dfs);
+    let Place { pool, cont, name } = place;
+    drop(cont);
+    let found = check(pool.as_ref(), &name, &Wanted::default(), &mut drop).expect("a check");
+    assert_eq!((found.entries, found.leaked, found.miscounted), (1, 0, 0));
 }
 
 /// Aggregates a container up to now.

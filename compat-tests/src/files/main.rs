@@ -108,6 +108,7 @@ fn main() {
         Some("promotion") => places::promotes_once(&arguments[2..]),
         Some("rpcs") => costs::rpcs(&arguments[2..]),
         Some("spread") => costs::spread(&arguments[2..]),
+        Some("tree-removal") => costs::tree_removal(&arguments[2..]),
         Some("aggregate") => costs::aggregate(&arguments[2]),
         Some("refusals") => refusals::run(&arguments[2..]),
         Some("above-quota") => exhausted::run(exhausted::Limit::Quota, &arguments[2..]),

@@ -81,6 +81,12 @@ fn small_files_cost_the_same_in_any_pool() {
     }
 }
 
+/// Aim: recursive removal takes under 0.1 commits for each file.
+#[test]
+fn trees_are_removed_in_batches() {
+    counts_hold("tree-removal", "2");
+}
+
 /// Aim: without a hint, a large file and the small files of a large directory spread over the pool.
 #[test]
 fn data_spreads() {

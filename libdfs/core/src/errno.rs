@@ -56,6 +56,11 @@ impl Errno {
         CAUSE.try_with(std::cell::Cell::take).ok().flatten().filter(|error| error.errno() == self.0)
     }
 
+    /// Whether engines didn't answer. A commit may then have taken effect, and another attempt would wait for its own timeout.
+    pub(crate) fn is_outage(self) -> bool {
+        [Der::TIMEDOUT, Der::UNREACH].map(Errno::from).contains(&self)
+    }
+
     /// Shorthand for `Err(Errno(number))`.
     pub fn err<T>(number: i32) -> Result<T> {
         Err(Errno(number))

@@ -15,6 +15,7 @@ pub mod names;
 pub mod open;
 pub mod paths;
 pub mod promise;
+mod removal;
 pub mod removed;
 pub mod setattr;
 pub mod size;

@@ -13,19 +13,19 @@
 use super::acl;
 use super::ancestry::check_not_below;
 use super::open::new_directory_inode;
+use super::removal::{Removed, remove_contents, remove_entry};
 use crate::cache::dentry::Known;
 use crate::errno::{Errno, Result};
 use crate::inode::links::Released;
 use crate::inode::{links, moves};
 use crate::layout::entry;
 use crate::layout::entry::{INODE, Inode, Xattr, check_name};
-use crate::layout::filter::{EVERYTHING, list};
 use crate::layout::location::Location;
 use crate::mount::dfs::{Dfs, Ids};
 use crate::mount::node::Node;
-use crate::mount::transact::{in_transaction, in_transaction_beside, presuming};
-use daos_api::{Anchor, NO_TX, Object, ObjectMode, Presumed, TxRef};
+use crate::mount::transact::{in_transaction_beside, presuming};
 use daos_api::{InodePattern, Transaction, TxMode};
+use daos_api::{NO_TX, Object, ObjectMode, Presumed, TxRef};
 use daos_common::head::Seed;
 use daos_common::{ObjectId, flags};
 
@@ -118,54 +118,6 @@ pub fn remove_if(
             Removed::Not(_) => return Errno::err(libc::ENOTEMPTY),
         }
     }
-}
-
-/// How far a removal came.
-enum Removed {
-    Whole(ObjectId),
-    /// The directory is not empty.
-    Not(ObjectId),
-}
-
-/// Removes an entry, and its object with the last name, unless it is a directory with something in it. `seen` is what it is
-/// presumed to hold at first.
-fn remove_entry(
-    dfs: &Dfs,
-    directory: &Object,
-    name: &[u8],
-    seen: Option<Inode>,
-    check: impl Fn(&Inode) -> Result<()>,
-) -> Result<Removed> {
-    let remove = |tx, inode: &Inode, release: links::Release| -> Result<Option<Released>> {
-        check(inode)?;
-        if inode.kind() == libc::S_IFDIR {
-            let object = Object::open(dfs.cont, inode.oid, ObjectMode::ReadWrite)?;
-            if !entry::is_empty(&object, tx)? {
-                return Ok(None);
-            }
-        }
-        // What was read or presumed needs no condition: the commit checks it.
-        directory.punch_dkey(tx, 0, name)?;
-        release(dfs, tx, (directory, name), inode).map(Some)
-    };
-    if let Some(inode) = seen {
-        let presume = |tx, inode: &Inode| {
-            directory.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
-            Ok((inode.oid, remove(tx, inode, links::release_presuming)?.ok_or(Errno(libc::ENOTEMPTY))?))
-        };
-        let correct = |tx, inode: &Inode| entry::found_instead(directory, tx, name).unwrap_or_else(|| inode.clone());
-        if let Some((oid, released)) = presuming(dfs, inode, presume, correct)? {
-            released.settle(dfs);
-            return Ok(Removed::Whole(oid));
-        }
-    }
-    let (oid, released) = in_transaction(dfs, |tx| {
-        let inode = entry::fetch(directory, tx, name)?.ok_or(Errno(libc::ENOENT))?;
-        Ok((inode.oid, remove(tx, &inode, links::release)?))
-    })?;
-    let Some(released) = released else { return Ok(Removed::Not(oid)) };
-    released.settle(dfs);
-    Ok(Removed::Whole(oid))
 }
 
 /// What a rename did.
@@ -387,39 +339,4 @@ fn check_replaceable(dfs: &Dfs, tx: TxRef, moved: &Inode, replaced: &Inode) -> R
         }
         (false, false) => Ok(()),
     }
-}
-
-/// A directory that [`remove_contents`] has entered.
-struct Emptying {
-    object: Object,
-    anchor: Anchor,
-    /// Listed, and not removed yet.
-    entries: Vec<(Vec<u8>, Inode)>,
-}
-
-/// Removes what is below a directory, deepest first, with a stack of our own: depth is the user's choice. Each directory is listed once,
-/// unless others add to it.
-fn remove_contents(dfs: &Dfs, top: ObjectId) -> Result<()> {
-    let enter = |oid| {
-        let opened = Object::open(dfs.cont, oid, ObjectMode::ReadWrite);
-        opened.map(|object| Emptying { object, anchor: Anchor::default(), entries: Vec::new() })
-    };
-    let mut path = vec![enter(top)?];
-    while let Some(Emptying { object, anchor, entries }) = path.last_mut() {
-        let Some((name, inode)) = entries.last() else {
-            match anchor.is_eof() {
-                true => drop(path.pop()),
-                false => *entries = list(dfs.cont, NO_TX, object, &EVERYTHING, anchor, 32, &mut 0)?,
-            }
-            continue;
-        };
-        // Directories are seldom empty.
-        let seen = (inode.kind() != libc::S_IFDIR).then(|| inode.clone());
-        match remove_entry(dfs, object, name, seen, |_| Ok(())) {
-            Ok(Removed::Whole(_)) | Err(Errno(libc::ENOENT)) => drop(entries.pop()),
-            Ok(Removed::Not(oid)) => path.push(enter(oid)?),
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
 }

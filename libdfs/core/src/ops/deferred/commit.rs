@@ -35,7 +35,7 @@ pub(super) fn with_preconditions(
         Err(error) if error.code() == Der::UPDATE_AGAIN => {
             batch.iter().filter(|it| it.data().is_some()).for_each(|it| dfs.crowded.note_refusal(it.location.parent));
         }
-        Err(error) if is_outage(Errno(error.errno())) => return Err(error.into()),
+        Err(error) if Errno(error.errno()).is_outage() => return Err(error.into()),
         Err(_) => {}
     }
     Ok(false)
@@ -56,7 +56,7 @@ pub(super) fn with_reads(dfs: &Dfs, batch: &[Deferred]) -> bool {
     let mut is_whole = true;
     for change in batch {
         // Each attempt would wait for its timeout.
-        let outcome = if is_outage(last_error) {
+        let outcome = if last_error.is_outage() {
             change.report_lost(last_error);
             Err(last_error)
         } else {
@@ -135,8 +135,4 @@ fn finish(dfs: &Dfs, batch: &[Deferred], released: Vec<Released>) {
             }
         }
     }
-}
-
-fn is_outage(error: Errno) -> bool {
-    [Der::TIMEDOUT, Der::UNREACH].map(Errno::from).contains(&error)
 }
