@@ -2,7 +2,8 @@
 
 use crate::Scene;
 use daos_client::api::array::Range;
-use daos_client::{Array, UserMemory, View};
+use daos_client::object::handle::OPEN_RW;
+use daos_client::{Array, Object, UserMemory, View};
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_vos::Discard;
 use futures_util::future::join_all;
@@ -77,6 +78,26 @@ fn a_decoded_shard_gets_what_it_missed() {
 #[test]
 fn a_spared_shard_gets_what_it_missed() {
     check_returns(4, "EC_2P1G1");
+}
+
+/// Aim: an array that was punched and written anew comes whole, and none of its old chunks is left.
+#[test]
+fn a_punched_object_comes_whole() {
+    Scene::play(2, 1, "RP_2G1", async |scene| {
+        // Unlike a file, a plain array can be written after its punch.
+        let object = Object::open(&scene.client.container, scene.open_file(1000, CHUNK).object().oid(), OPEN_RW);
+        let (file, context) = (Array::with_attributes(object.unwrap(), 1, CHUNK).unwrap(), &scene.client.context);
+        scene.write_bytes_of(&file, 0, 40 * CHUNK, 1).await;
+        scene.exclude_when_settled(1).await;
+        file.object().punch(context, View::Newest, 0).await.unwrap();
+        scene.write_bytes_of(&file, 0, 20 * CHUNK, 2).await;
+        scene.world.sleep(Duration::from_secs(60)).await;
+        let [_, bytes] = scene.cost_of_return(1).await;
+        assert!(bytes > 20 * CHUNK, "{bytes} bytes");
+        file.object().verify(context, 0).await.unwrap();
+        scene.exclude_when_settled(0).await;
+        assert_eq!(file.size(context, View::Newest).await, Ok(20 * CHUNK));
+    });
 }
 
 /// Aim: a copy that an interrupted attempt has begun to replace is pulled again, even from a source for which nothing has changed.
