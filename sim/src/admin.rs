@@ -14,6 +14,9 @@ use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
 
+const QUERY_SPACE: u64 = 1;
+const QUERY_REBUILD: u64 = 2;
+
 impl World {
     /// Makes a pool of the first `ranks`, whose service has so many replicas.
     ///
@@ -134,8 +137,17 @@ impl World {
 
     /// `dmg pool query`, with the state of the rebuild; `None` if it fails.
     pub async fn query_pool(&self, label: &str) -> Option<mgmt::PoolQueryResp> {
+        self.query_pool_for(label, QUERY_REBUILD).await
+    }
+
+    /// As [`World::query_pool`], with what all targets report: their space, and how far their upgrades are.
+    pub async fn query_targets(&self, label: &str) -> Option<mgmt::PoolQueryResp> {
+        self.query_pool_for(label, QUERY_SPACE).await
+    }
+
+    async fn query_pool_for(&self, label: &str, query_mask: u64) -> Option<mgmt::PoolQueryResp> {
         let (id, svc_ranks) = (self.pool(label)?.to_string(), (0..self.engines()).collect());
-        let request = mgmt::PoolQueryReq { id, svc_ranks, query_mask: 1 << 1, ..Default::default() };
+        let request = mgmt::PoolQueryReq { id, svc_ranks, query_mask, ..Default::default() };
         let answer = self.ask(Method::PoolQuery, &request.encode_to_vec()).await?;
         mgmt::PoolQueryResp::decode(answer.as_slice()).ok().filter(|answer| answer.status == 0)
     }

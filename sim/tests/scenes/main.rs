@@ -23,6 +23,7 @@ mod scale;
 mod service_store;
 mod traffic;
 mod truncation;
+mod upgrade;
 mod writing;
 
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};

@@ -65,6 +65,8 @@ fn start(target: &Rc<Target>, shard: &Rc<PoolShard>) {
     if shard.upgrading.replace(true) {
         return;
     }
+    // The pool reports its slowest target, which may not have finished a slice yet.
+    shard.upgraded_permille.set(Some(0));
     let (runtime, weak_target, weak) = (target.runtime.clone(), Rc::downgrade(target), Rc::downgrade(shard));
     let task = async move {
         while let Some(target) = weak_target.upgrade() {
