@@ -9,16 +9,23 @@ use std::collections::BinaryHeap;
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 /// Memory for the records of a run, and for the buffers of a merge.
 const MEMORY_BYTES: usize = if cfg!(test) { 256 } else { 8 << 20 };
 
-#[derive(Default)]
 pub(super) struct Sorter<const N: usize> {
     unwritten: Vec<[u8; N]>,
     runs: Vec<StoredRun>,
-    has_no_file: bool,
+    /// Where the file is made; none after that has failed.
+    directory: Option<PathBuf>,
+}
+
+impl<const N: usize> Default for Sorter<N> {
+    fn default() -> Sorter<N> {
+        Sorter { unwritten: Vec::new(), runs: Vec::new(), directory: Some(std::env::temp_dir()) }
+    }
 }
 
 #[derive(Clone)]
@@ -32,16 +39,16 @@ impl<const N: usize> Sorter<N> {
     /// Those of the temporary file, as in all functions here.
     pub(super) fn insert(&mut self, record: [u8; N]) -> Result<()> {
         self.unwritten.push(record);
-        if self.unwritten.len() * N < MEMORY_BYTES || self.has_no_file {
+        let Some(directory) = self.directory.as_ref().filter(|_| self.unwritten.len() * N >= MEMORY_BYTES) else {
             return Ok(());
-        }
+        };
         self.unwritten.sort_unstable();
         self.unwritten.dedup();
         let (file, start) = match self.runs.last() {
             Some(last) => (last.file.clone(), last.bytes.end),
             None => {
-                let Ok(file) = tempfile::tempfile() else {
-                    self.has_no_file = true;
+                let Ok(file) = tempfile::tempfile_in(directory) else {
+                    self.directory = None;
                     return Ok(());
                 };
                 (Rc::new(file), 0)
@@ -124,6 +131,19 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use std::collections::BTreeSet;
+
+    /// Aim: where no file can be made, all records stay in memory.
+    #[test]
+    fn it_sorts_without_a_directory() {
+        let parent = tempfile::tempdir().unwrap();
+        let mut sorter = Sorter { directory: Some(parent.path().join("missing")), ..Sorter::default() };
+        for number in (0..1000_u32).chain(0..500).rev() {
+            sorter.insert(number.to_be_bytes()).unwrap();
+        }
+        let mut sorted = sorter.sorted().unwrap();
+        assert!(sorter.runs.is_empty());
+        assert!(std::iter::from_fn(|| sorted.pop().unwrap()).eq((0..1000).map(u32::to_be_bytes)));
+    }
 
     proptest! {
         /// Aim: each reading gives what a set in memory has, however many runs were written.
