@@ -6,6 +6,8 @@
 //! - A target that fails may have lost what it wrote after its watermark, as a device that ignores flushes does. It gets that again when
 //!   it is reintegrated.
 //!
+//! During a rollback no watermark vouches for more than the snapshot: see [`MapService::rollback_bound`].
+//!
 //! The leader collects them in memory. It stores them every [`SAVE_EVERY`], before a shard starts, and with each new pool map.
 //!
 //! A new or blank target starts with a watermark of 0, stored with the map that has it so: its first report may be lost with the leader.
@@ -54,6 +56,14 @@ impl MapService {
         Ok(known.is_some_and(|known| found.stamp < known.stamp && found.opened != known.opened))
     }
 
+    /// The oldest snapshot that a container is being rolled back to. Targets stamp what they roll back with the time at which they began,
+    /// so one that is in the middle of it would pass for having all those changes.
+    fn rollback_bound(&self) -> Epoch {
+        let state = self.db.state.borrow();
+        let snapshots = state.index.rolling_back.iter().filter_map(|cont| state.conts.get(cont)?.rolling_back);
+        snapshots.min().unwrap_or(Epoch::MAX)
+    }
+
     /// Keeps a watermark if it is later than the known one.
     ///
     /// # Errors
@@ -61,7 +71,7 @@ impl MapService {
     pub(super) fn note_watermark(&self, id: u32, found: Watermark) -> Result<()> {
         let known = self.watermark(id)?.unwrap_or_default();
         if found.stamp > known.stamp {
-            let whole_until = found.whole_until.max(known.whole_until);
+            let whole_until = found.whole_until.min(self.rollback_bound()).max(known.whole_until);
             self.shards().unsaved.insert(id, Watermark { whole_until, ..found });
         }
         Ok(())
@@ -116,7 +126,7 @@ impl MapService {
             // An engine of an older version has none.
             let proven = self.watermark(id).map_or(0, |known| known.map_or(now, |known| known.whole_until));
             let target = &mut map.targets[id as usize];
-            target.whole_until = target.whole_until.min(proven);
+            target.whole_until = target.whole_until.min(proven).min(self.rollback_bound());
         }
         Ok(changed)
     }

@@ -23,23 +23,6 @@ async fn write_objects(scene: &Scene) -> Vec<Arc<Object>> {
     objects
 }
 
-/// Lets others pass the fail point until [`AWAY`] stands there.
-async fn await_partial_shard(world: &World) {
-    for tries in 0.. {
-        assert!(tries < 200_000, "the rank gets no shard");
-        match daos_failpoints::come() {
-            Some(come) if come.here.0 == AWAY => break,
-            Some(_) => {
-                // It has to be gone before the next one waits there.
-                daos_failpoints::go_on();
-                world.sleep(Duration::from_micros(1)).await;
-                daos_failpoints::stop_at(FailPoint::PartWritten, 0);
-            }
-            None => world.sleep(Duration::from_micros(50)).await,
-        }
-    }
-}
-
 async fn verify(scene: &Scene, objects: Vec<Arc<Object>>) {
     for object in objects {
         assert_eq!(object.verify(&scene.client.context, 0).await.expect("equal replicas").akeys, 4 * u64::from(DKEYS));
@@ -74,7 +57,7 @@ fn interrupt_a_new_home(awaits_extension: bool) {
         daos_failpoints::take_small_steps(true);
         daos_failpoints::stop_at(FailPoint::PartWritten, 0);
         assert!(world.want("tank", AWAY, Wanted::In).await);
-        await_partial_shard(world).await;
+        scene.await_rank_at(AWAY, FailPoint::PartWritten).await;
         world.sleep(Duration::from_secs(1)).await;
         world.kill(AWAY);
         daos_failpoints::go_on();
@@ -115,7 +98,7 @@ fn a_partial_shard_is_completed_without_the_extension() {
             daos_failpoints::take_small_steps(true);
             daos_failpoints::stop_at(FailPoint::PartWritten, 0);
             world.keep_down(AWAY, false);
-            await_partial_shard(world).await;
+            scene.await_rank_at(AWAY, FailPoint::PartWritten).await;
             world.keep_down(NEW, true);
             world.kill(NEW);
             scene.until(2, ComponentState::DownOut).await;

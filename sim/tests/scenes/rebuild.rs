@@ -7,6 +7,7 @@ use daos_client::{Object, UserMemory, View};
 use daos_common::oclass::ObjectClass;
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Iod, IodKind, ObjectId, Result};
+use daos_failpoints::FailPoint;
 use daos_sim::client::Client;
 use daos_sim::world::World;
 use futures_util::future::{join, join_all};
@@ -22,6 +23,23 @@ impl Scene {
                 return;
             }
             self.world.sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Lets others pass a watched fail point until a rank stands there.
+    pub async fn await_rank_at(&self, rank: u32, fail_point: FailPoint) {
+        for tries in 0.. {
+            assert!(tries < 200_000, "rank {rank} doesn't come to {fail_point:?}");
+            match daos_failpoints::come() {
+                Some(come) if come.here.0 == rank => break,
+                Some(_) => {
+                    // It has to be gone before the next one waits there.
+                    daos_failpoints::go_on();
+                    self.world.sleep(Duration::from_micros(1)).await;
+                    daos_failpoints::stop_at(fail_point, 0);
+                }
+                None => self.world.sleep(Duration::from_micros(50)).await,
+            }
         }
     }
 
@@ -175,6 +193,32 @@ fn what_was_taken_back_stays_so() {
         scene.until(6, ComponentState::UpIn).await;
         for number in 0..OBJECTS {
             assert_eq!(scene.verify(number).await, if number < OBJECTS / 2 { 3 } else { 0 });
+        }
+    });
+}
+
+/// Aim: the same for a rank that is lost in the middle of a long rollback, after it has reported a later watermark.
+#[test]
+fn a_rank_is_lost_during_a_rollback() {
+    const OBJECTS: u64 = 30;
+    Scene::play(3, 1, "RP_3G1", async |scene| {
+        let Client { context, container, .. } = &scene.client;
+        join_all((0..OBJECTS).map(|number| scene.write(number, b"before", 1))).await;
+        let snapshot = container.create_snapshot(context, String::new()).await.expect("a snapshot");
+        join_all((0..OBJECTS).map(|number| scene.write(number, b"after", 1))).await;
+        daos_failpoints::take_small_steps(true);
+        daos_failpoints::stop_at(FailPoint::PartAggregated, 0);
+        let lose_midway = async {
+            scene.await_rank_at(2, FailPoint::PartAggregated).await;
+            scene.world.sleep(Duration::from_secs(4)).await;
+            scene.lose(2).await;
+            daos_failpoints::go_on();
+        };
+        join(container.rollback(context, snapshot), lose_midway).await.0.expect("a rollback");
+        scene.world.keep_down(2, false);
+        scene.until(6, ComponentState::UpIn).await;
+        for number in 0..OBJECTS {
+            assert_eq!(scene.verify(number).await, 3);
         }
     });
 }
