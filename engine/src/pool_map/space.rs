@@ -50,14 +50,34 @@ impl TargetSpaces {
         status.objects = self.filled.iter().map(|it| it.objects).sum();
         status.records = self.filled.iter().map(|it| it.records).sum();
         status.seconds = seconds(self.filled.iter().map(|it| it.elapsed_ms).max().unwrap_or(0));
-        let under_way = self.filled.iter().filter(|it| (1..1000).contains(&it.done_permille));
-        if let Some(slowest) =
-            under_way.min_by_key(|it| it.done_permille).filter(|_| status.state == RebuildState::Busy)
+        let under_way = self.filled.iter().filter(|it| it.elapsed_ms > 0 && it.done_permille < 1000);
+        if let Some(slowest) = under_way
+            .min_by_key(|it| it.done_permille)
+            .filter(|it| it.done_permille > 0 && status.state == RebuildState::Busy)
         {
             let done = u64::from(slowest.done_permille);
             status.done_permille = slowest.done_permille;
             status.remaining_s = seconds(slowest.elapsed_ms * (1000 - done) / done);
         }
         status
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: the slowest target that has begun gives the progress. While it is at its first object there is no estimate.
+    #[test]
+    fn the_slowest_target_counts() {
+        let shown = |targets: &[(u32, u64)]| {
+            let progress =
+                |&(done_permille, elapsed_ms)| RebuildProgress { done_permille, elapsed_ms, ..Default::default() };
+            let spaces = TargetSpaces { filled: targets.iter().map(progress).collect(), ..Default::default() };
+            let status = spaces.add_progress(RebuildStatus { state: RebuildState::Busy, ..Default::default() });
+            (status.done_permille, status.remaining_s)
+        };
+        assert_eq!(shown(&[(990, 5000), (250, 5000), (1000, 10), (0, 0)]), (250, 15));
+        assert_eq!(shown(&[(990, 5000), (0, 5000)]), (0, 0));
     }
 }

@@ -106,6 +106,10 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
         if let Some(shard) = shard.upgrade() {
             shard.rebuilding.set(false);
             shard.rebuild_obstacle.take();
+            // One that has given up must not pass for the slowest of the next rebuild.
+            if shard.rebuild_began.take().is_some() {
+                shard.rebuilt.update(|progress| RebuildProgress { done_permille: 0, elapsed_ms: 0, ..progress });
+            }
         }
         if let (Some(target), Some(shard)) = (target.upgrade(), shard.upgrade().filter(|shard| shard.store().is_ok()))
             && let Err(error) = forget(&target, &shard).await
