@@ -93,6 +93,7 @@ fn main() {
         Some("append") => append::run(&arguments[0]),
         Some("follow") => follow::run(),
         Some("races") => races::run(),
+        Some("moved-out") => races::moved_out(),
         Some("stale") => stale::run(),
         Some("paths") => paths::run(),
         Some("listing") => listing::run(),

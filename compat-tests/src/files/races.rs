@@ -1,7 +1,7 @@
 //! Names that one mount moves while another removes them: one of the two finds nothing, and the file has its data as long as it has a
 //! name, and none after.
 
-use crate::{Place, create, errno, open};
+use crate::{Place, create, errno, open, open_folder};
 use daos_api::NO_TX;
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
@@ -34,6 +34,33 @@ pub fn run() {
     scope(|scope| {
         [(mover, 0), (remover, libc::O_TRUNC)].map(|(dfs, flags)| drop(scope.spawn(move || recreate(dfs, flags))))
     });
+}
+
+/// A directory is moved out of a tree that is being removed, and keeps what is put into it afterwards.
+pub fn moved_out() {
+    const FILES: usize = 1000;
+    let place = Place::new(false);
+    let (mover, remover) = (&place.mount(false), &place.mount(false));
+    let rescue = |round: u64| {
+        let tree = open_folder(mover, &mover.root, "tree", 0);
+        let directory = open_folder(mover, &tree, "directory", 0);
+        (0..FILES).for_each(|number| drop(create(mover, &directory, &number.to_string())));
+        let late = Vec::from_iter((0..20).map(|number| format!("late {number}")));
+        let is_moved = scope(|scope| {
+            let removal = scope.spawn(|| names::remove(remover, &remover.root, b"tree", true).expect("the tree goes"));
+            let is_there = |number: usize| open(mover, &directory, &number.to_string(), libc::O_RDONLY).is_ok();
+            while (0..20).all(is_there) && !removal.is_finished() {}
+            let is_moved =
+                names::rename(mover, &tree, b"directory", &mover.root, &round.to_string().into_bytes()).is_ok();
+            late.iter().filter(|_| is_moved).for_each(|name| drop(create(mover, &directory, name)));
+            is_moved
+        });
+        for name in late.iter().filter(|_| is_moved) {
+            open(mover, &directory, name, libc::O_RDONLY).expect("a file that never was in the tree");
+        }
+        is_moved
+    };
+    assert_eq!((0..20).filter(|round| rescue(*round)).take(2).count(), 2, "the removal always ends before the move");
 }
 
 /// `O_CREAT` gives a file, also while another mount removes the name.

@@ -36,6 +36,12 @@ fn races() {
     holds("races");
 }
 
+/// Aim: recursive removal doesn't follow a directory that is moved out of its tree.
+#[test]
+fn a_moved_directory_keeps_its_new_files() {
+    holds("moved-out");
+}
+
 /// Aim: what a mount remembers of entries decides nothing when another one has changed them.
 #[test]
 fn stale_entries() {

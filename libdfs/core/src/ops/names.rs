@@ -114,7 +114,7 @@ pub fn remove_if(
         match remove_entry(dfs, &directory.object, name, seen.take(), &check)? {
             Removed::Whole(oid) => return Ok(oid),
             // What is below goes piece by piece, however much it is; then the directory, unless it has been filled again.
-            Removed::Not(oid) if force => remove_contents(dfs, oid)?,
+            Removed::Not(oid) if force => remove_contents(dfs, (&directory.object, name), oid)?,
             Removed::Not(_) => return Errno::err(libc::ENOTEMPTY),
         }
     }

@@ -1,6 +1,9 @@
 //! The transactions that remove entries: one entry, or all that is below a directory.
 //!
-//! Cost of a tree: a listing and a commit for up to [`BATCH`] entries. Directories and hard links take a commit each.
+//! A directory that is moved out of the tree meanwhile loses nothing that is put into it afterwards: each listing is followed by a look at
+//! the entries that lead to it.
+//!
+//! Cost of a tree: a listing, those lookups and a commit for up to [`BATCH`] entries. Directories and hard links take a commit each.
 
 use crate::errno::{Errno, Result};
 use crate::inode::links::{self, Released};
@@ -13,6 +16,8 @@ use daos_common::ObjectId;
 
 /// Entries that are listed, and removed, at once.
 const BATCH: usize = 64;
+/// Levels from the top in which a move is noticed. Without a limit, a deep tree would cost the square of its depth.
+const WATCHED_DEPTH: usize = 32;
 
 /// How far a removal came.
 pub(super) enum Removed {
@@ -67,6 +72,9 @@ type Listed = (Vec<u8>, Inode);
 
 /// A directory that [`remove_contents`] has entered.
 struct Emptying {
+    /// Its name in the directory above.
+    name: Vec<u8>,
+    oid: ObjectId,
     object: Object,
     anchor: Anchor,
     /// Listed, and not removed yet.
@@ -75,31 +83,56 @@ struct Emptying {
 
 /// Removes what is below a directory, deepest first, with a stack of our own: depth is the user's choice. Each directory is listed once,
 /// unless others add to it.
-pub(super) fn remove_contents(dfs: &Dfs, top: ObjectId) -> Result<()> {
-    let enter = |oid| {
+pub(super) fn remove_contents(dfs: &Dfs, (parent, name): (&Object, &[u8]), top: ObjectId) -> Result<()> {
+    let enter = |name: &[u8], oid| {
         let opened = Object::open(dfs.cont, oid, ObjectMode::ReadWrite);
-        opened.map(|object| Emptying { object, anchor: Anchor::default(), entries: Vec::new() })
+        opened.map(|object| Emptying {
+            name: name.to_vec(),
+            oid,
+            object,
+            anchor: Anchor::default(),
+            entries: Vec::new(),
+        })
     };
-    let mut path = vec![enter(top)?];
-    while let Some(Emptying { object, anchor, entries }) = path.last_mut() {
+    let mut path = vec![enter(name, top)?];
+    while let Some(Emptying { object, anchor, entries, .. }) = path.last_mut() {
         let Some((name, inode)) = entries.last() else {
             if anchor.is_eof() {
                 path.pop();
             } else {
                 let listed = list(dfs.cont, NO_TX, object, &EVERYTHING, anchor, BATCH, &mut 0)?;
-                *entries = remove_batch(dfs, object, listed)?;
+                if !listed.is_empty()
+                    && let Some(level) = first_moved(parent, &path)?
+                {
+                    path.truncate(level);
+                } else if let Some(Emptying { object, entries, .. }) = path.last_mut() {
+                    *entries = remove_batch(dfs, object, listed)?;
+                }
             }
             continue;
         };
         // Directories are seldom empty.
         let seen = (inode.kind() != libc::S_IFDIR).then(|| inode.clone());
-        match remove_entry(dfs, object, name, seen, |_| Ok(())) {
+        // What has taken the name since is left to the next listing.
+        let is_listed = |now: &Inode| if now.oid == inode.oid { Ok(()) } else { Errno::err(libc::ENOENT) };
+        match remove_entry(dfs, object, name, seen, is_listed) {
             Ok(Removed::Whole(_)) | Err(Errno(libc::ENOENT)) => drop(entries.pop()),
-            Ok(Removed::Not(oid)) => path.push(enter(oid)?),
+            Ok(Removed::Not(oid)) => {
+                let entered = enter(name, oid)?;
+                path.push(entered);
+            }
             Err(error) => return Err(error),
         }
     }
     Ok(())
+}
+
+/// The level of the first directory of a path that no longer has the name by which it was entered.
+fn first_moved(parent: &Object, path: &[Emptying]) -> Result<Option<usize>> {
+    let parents = std::iter::once(parent).chain(path.iter().map(|it| &it.object));
+    let names = Vec::from_iter(parents.zip(path).map(|(parent, it)| (parent, &it.name[..])).take(WATCHED_DEPTH));
+    let found = entry::fetch_each(&names, NO_TX)?;
+    Ok(found.iter().zip(path).position(|(found, it)| found.as_ref().is_none_or(|inode| inode.oid != it.oid)))
 }
 
 /// Removes files and symlinks with one name in one transaction, if all are as they were listed. Gives the entries that are left.
