@@ -46,6 +46,10 @@ impl Tool {
         let mut meter = Meter::new(format!("sending {cont}"), wanted.progress, self.json);
         let sent = handle.as_ref().send_container(&cont, selection, fd, &mut |progress| meter.show(progress));
         drop(meter);
+        let sent = sent.map_err(|error| match error.code() {
+            Der::NOSPACE => error.or_remedy("free space where the stream goes"),
+            _ => error,
+        });
         let sent = sent.map_err(|error| error.at(format!("sending container {cont}")));
         match output {
             Some(output) => output.close(sent).map(|info| outcome("Sent", &cont, &info)),

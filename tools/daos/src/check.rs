@@ -74,7 +74,8 @@ impl Tool {
 }
 
 fn failure(Errno(number): Errno, cont: &str) -> daos_common::Error {
-    if let Some(cause) = Errno(number).cause().filter(|cause| matches!(cause.code(), Der::DATA_LOSS | Der::IO)) {
+    let is_told = |code| matches!(code, Der::DATA_LOSS | Der::IO | Der::EXIST | Der::NONEXIST | Der::INVAL);
+    if let Some(cause) = Errno(number).cause().filter(|cause| is_told(cause.code())) {
         return cause.at(format!("container {cont}"));
     }
     let error = check_errno(number, &format!("container {cont}")).err();

@@ -397,8 +397,12 @@ impl Check<'_> {
             made => made?,
         };
         let name = self.wanted.directory.clone().unwrap_or_else(|| time_name().into_bytes());
-        let directory = make(&top, &name)?;
-        (self.say)(format!("DFS checker: Leaked OIDs are inserted in /lost+found/{}", String::from_utf8_lossy(&name)));
+        let path = format!("/lost+found/{}", String::from_utf8_lossy(&name));
+        let directory = make(&top, &name).map_err(|error| match error {
+            Errno(libc::EEXIST) => Errno::explained(Der::EXIST.err(format!("{path} exists; choose another name"))),
+            _ => error,
+        })?;
+        (self.say)(format!("DFS checker: Leaked OIDs are inserted in {path}"));
         Ok(directory)
     }
 
@@ -491,7 +495,14 @@ impl fmt::Display for Census {
 pub fn scan(pool: PoolRef, name: &str, path: &[u8]) -> Result<Census> {
     let cont = Container::open(pool, name, flags::OPEN_RO as u32)?;
     let dfs = &Dfs::mount(pool, cont.as_ref(), libc::O_RDONLY | MODE_BALANCED as i32, u64::MAX)?;
-    let top = lookup::lookup(dfs, path, libc::O_RDONLY)?.node;
+    let refuse = |code: Der, why| Errno::explained(code.err(format!("{}: {why}", String::from_utf8_lossy(path))));
+    let top = match lookup::lookup(dfs, path, libc::O_RDONLY) {
+        Err(Errno(libc::ENOENT)) => return Err(refuse(Der::NONEXIST, "no such directory; check the path")),
+        Err(Errno(libc::EINVAL)) if !path.starts_with(b"/") => {
+            return Err(refuse(Der::INVAL, "the path is relative; begin it with /, the container's root"));
+        }
+        found => found?.node,
+    };
     top.directory()?;
     let mut census = Census::default();
     let mut seen = HashSet::new();
