@@ -1,7 +1,7 @@
 //! What commands over a whole container cost, in RPCs and commits.
 
 use crate::harness::{System, metrics_numbers};
-use crate::tools::ask;
+use crate::tools::{ask, refused};
 use daos_compat_tests::requests::Engines;
 use std::fs::{self, File, Permissions};
 use std::ops::Range;
@@ -90,6 +90,39 @@ fn copy_into_small_chunks() {
     }
     let found = ask(&system, "daos", &["filesystem", "check", "dev", "work"]);
     assert_eq!([&found["entries"], &found["leaked"]], [4301, 0], "{found}");
+}
+
+/// Aim: a repeated copy into a container follows a changed attribute and a broken hard link. What it can't replace is named, as is a
+/// path that `scan` doesn't find.
+#[test]
+fn a_repeated_copy_follows_its_source() {
+    let system = System::start_in_memory(&["--targets", "1", "--size", "256M"]);
+    daos(&system, "container create dev work --type=POSIX");
+    make_files(&system, 0..2, 10);
+    let path = |name: &str| system.path("files").join(name);
+    let set = |value: &[u8]| rustix::fs::setxattr(path("0"), "user.k", value, rustix::fs::XattrFlags::empty());
+    set(b"old").expect("an attribute");
+    fs::hard_link(path("1"), path("2")).expect("a link");
+    daos(&system, COPY);
+    set(b"new").expect("an attribute");
+    fs::remove_file(path("2")).and_then(|()| fs::write(path("2"), "new")).expect("another file");
+    daos(&system, COPY);
+    daos(&system, "filesystem copy --src daos://dev/work/files --dst ~/back");
+    let (back, mut value) = (system.path("back"), [0; 3]);
+    rustix::fs::getxattr(back.join("0"), "user.k", &mut value).expect("an attribute");
+    assert_eq!(&value, b"new");
+    assert_eq!(["1", "2"].map(|name| fs::read(back.join(name)).expect("a file")), [vec![1; 10], b"new".to_vec()]);
+
+    fs::remove_file(path("2")).and_then(|()| fs::create_dir(path("2"))).expect("a directory");
+    let source = system.path("files").display().to_string();
+    for (arguments, code, words) in [
+        (["copy", "--src", &source, "--dst", "daos://dev/work"], -2001, ": 2: the destination has something"),
+        (["scan", "dev", "work", "-n", "/none"], -1005, "/none: no such directory"),
+        (["scan", "dev", "work", "-n", "files"], -1003, "files: the path is relative"),
+    ] {
+        let message = refused(&system, "daos", &[&["filesystem"][..], &arguments].concat(), code);
+        assert!(message.contains(words) && !message.contains("dmesg"), "{message}");
+    }
 }
 
 /// Aim: on a terminal, copy, check and clone show their totals and the time that is left.

@@ -15,7 +15,7 @@ use daos_common::{Der, Error, Result};
 use daos_dfs::uns;
 use daos_tool::copy::posix::PosixDirectory;
 use daos_tool::copy::tree::{Directory, Kind};
-use daos_tool::copy::{Counts, MARK, Total, copy_directory, copy_file, open_or_make};
+use daos_tool::copy::{Counts, MARK, Placed, Total, copy_directory, copy_file, open_or_make};
 use serde_json::json;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -79,7 +79,7 @@ impl Tool {
         let counts = Counts::default();
         let job = Job { source: source_place, target: target_place, counts: &counts };
         job.run_with_meter(source, target, self.json)
-            .map_err(|error| Error::from(error).at(format!("failed to copy {source} -> {target}")))?;
+            .map_err(|error| of_copy(error).at(format!("failed to copy {source} -> {target}")))?;
         let outcome = outcome(&counts, target, from_cont.as_ref(), to_cont.as_ref())?;
         let unsupported = counts.unsupported.load(Ordering::Relaxed);
         let failure = (unsupported > 0 && !ignore_unsupported).then(|| {
@@ -301,6 +301,13 @@ fn of_path(error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => Error::from(error).or_remedy("check the path"),
         _ => error.into(),
+    }
+}
+
+fn of_copy(error: io::Error) -> Error {
+    match error.downcast::<Placed>() {
+        Ok(Placed { path, error }) => Error::from(error).at(path),
+        Err(error) => error.into(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::contents::Contents;
 use super::hard_links::{HardLinks, Made};
+use super::placed::placed;
 use super::tree::{Attributes, Directory, Entry, Kind, SmallFile, clear};
 use super::{LINK_TO_CONTAINER, MARK};
 use std::io::{Error, ErrorKind, Result};
@@ -291,13 +292,12 @@ impl Copy<'_> {
         let open = || {
             let there = if folder.fresh { None } else { folder.to.entry(name)? };
             match there {
-                Some(there) if is_copy_of(&there, &single.entry) => {
+                Some(there) if is_copy_of(&there, &single.entry) && self.update_xattrs(&single, name, &there)? => {
                     count(&self.counts.there, 1);
                     count(&self.counts.bytes, there.bytes);
                     return Ok(None);
                 }
-                // Written in place, a set-id file would run the new contents with the old owner's rights.
-                Some(there) if there.kind == Kind::File && there.mode & (libc::S_ISUID | libc::S_ISGID) == 0 => {}
+                Some(there) if single.may_overwrite(&there) => {}
                 _ => clear(&*folder.to, name, there.as_ref())?,
             }
             let (from, to) = (folder.from.open(&single.name)?, folder.to.create(name)?);
@@ -314,6 +314,23 @@ impl Copy<'_> {
         }
         contents.copy(0..u64::MAX, block, &self.counts.bytes)?;
         self.end(&single, &contents)
+    }
+
+    /// Gives an earlier copy the extended attributes that have changed since, which its time doesn't show. `false`: it has to be replaced.
+    fn update_xattrs(&self, single: &Single, name: &[u8], there: &Entry) -> Result<bool> {
+        let wanted = copied_xattrs(&*single.folder.from.open(&single.name)?)?;
+        if wanted.is_empty() {
+            return Ok(true);
+        }
+        let to = single.folder.to.open(name)?;
+        let found = to.xattrs()?;
+        if wanted.iter().all(|xattr| found.contains(xattr)) {
+            return Ok(true);
+        }
+        if !single.may_overwrite(there) {
+            return Ok(false);
+        }
+        self.set_xattrs(&*to, wanted).map(|()| true)
     }
 
     fn copy_piece(&self, large: &Arc<Large>, offset: u64, block: &mut [u8]) -> Result<()> {
@@ -366,11 +383,13 @@ impl Copy<'_> {
     }
 
     fn give_attributes(&self, from: &dyn Attributes, to: &dyn Attributes, entry: &Entry) -> Result<()> {
+        self.set_xattrs(to, copied_xattrs(from)?)?;
+        to.set_like(entry)
+    }
+
+    fn set_xattrs(&self, to: &dyn Attributes, xattrs: Vec<(Vec<u8>, Vec<u8>)>) -> Result<()> {
         let mut unsupported = false;
-        for (name, value) in from.xattrs()? {
-            if name == LINK_TO_CONTAINER || name == MARK {
-                continue;
-            }
+        for (name, value) in xattrs {
             match to.set_xattr(&name, &value) {
                 Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::PermissionDenied) => {
                     unsupported = true;
@@ -379,11 +398,20 @@ impl Copy<'_> {
             }
         }
         count(&self.counts.unsupported, unsupported.into());
-        to.set_like(entry)
+        Ok(())
     }
 }
 
 impl Single {
+    /// Whether what is `there` is written in place, rather than removed first.
+    fn may_overwrite(&self, there: &Entry) -> bool {
+        // A set-id file would run the new contents with the old owner's rights.
+        let is_set_id = there.mode & (libc::S_ISUID | libc::S_ISGID) != 0;
+        // In a tree, its other names may stand for other files of the source by now.
+        let is_shared = there.links > 1 && self.new_name.is_none();
+        there.kind == Kind::File && !is_set_id && !is_shared
+    }
+
     /// The whole file, if it is still small, has no extended attributes, and its name is free in the destination.
     fn read_if_plain(&self, block: &mut [u8]) -> Result<Option<SmallFile>> {
         let Single { folder, name, entry, .. } = self;
@@ -417,7 +445,10 @@ pub fn open_or_make(above: &dyn Directory, name: &[u8], fresh: bool) -> Result<(
     let there = if fresh { None } else { above.entry(name)? };
     let Some(there) = there else { return Ok((above.make_directory(name)?, true)) };
     if there.kind != Kind::Directory {
-        return Err(ErrorKind::NotADirectory.into());
+        return Err(Error::new(
+            ErrorKind::NotADirectory,
+            "the destination has something that is no directory there; remove it, and copy again",
+        ));
     }
     let opened = above.directory(name)?;
     if there.mode & 0o300 != 0o300 {
@@ -434,14 +465,12 @@ fn is_copy_of(there: &Entry, entry: &Entry) -> bool {
             == (entry.kind, entry.bytes, entry.mtime, entry.mode_for(there.owner))
 }
 
-fn count(counter: &AtomicU64, number: u64) {
-    counter.fetch_add(number, Ordering::Relaxed);
+fn copied_xattrs(from: &dyn Attributes) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    let mut xattrs = from.xattrs()?;
+    xattrs.retain(|(name, _)| name != LINK_TO_CONTAINER && name != MARK);
+    Ok(xattrs)
 }
 
-/// An error with the path that it is about, unless it names one.
-fn placed(error: Error, path: &[u8]) -> Error {
-    if error.get_ref().is_some() || path.is_empty() {
-        return error;
-    }
-    Error::new(error.kind(), format!("{}: {error}", String::from_utf8_lossy(path)))
+fn count(counter: &AtomicU64, number: u64) {
+    counter.fetch_add(number, Ordering::Relaxed);
 }

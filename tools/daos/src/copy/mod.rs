@@ -11,11 +11,13 @@
 mod contents;
 mod engine;
 mod hard_links;
+mod placed;
 pub mod posix;
 mod total;
 pub mod tree;
 
 pub use engine::{Counts, copy_directory, copy_file, open_or_make};
+pub use placed::Placed;
 pub use total::Total;
 
 /// Extended attribute of a directory that is being made by a copy; its value names the source.

@@ -88,6 +88,42 @@ fn trees() {
     }
 }
 
+/// Aim: where a repeated copy changes one name of a file, its other names keep their contents, in the tree and outside of it.
+#[test]
+fn a_broken_hard_link_is_broken_in_the_copy() {
+    for changed in ["a", "b"] {
+        let top = tempfile::tempdir().unwrap();
+        let [from, to, outside] = ["from", "to", "outside"].map(|name| top.path().join(name));
+        [&from, &to].into_iter().for_each(|directory| fs::create_dir(directory).unwrap());
+        fs::write(from.join("a"), "old contents").unwrap();
+        fs::hard_link(from.join("a"), from.join("b")).unwrap();
+        copy(&from, &to, 1);
+        fs::hard_link(to.join(changed), &outside).unwrap();
+        fs::remove_file(from.join(changed)).unwrap();
+        fs::write(from.join(changed), "new").unwrap();
+        copy(&from, &to, 1);
+        assert_eq!(listing(&from), listing(&to));
+        assert_eq!(fs::read(outside).unwrap(), b"old contents");
+    }
+}
+
+/// Aim: a repeated copy brings an extended attribute that has changed, also to a file with two names.
+#[test]
+fn a_changed_attribute_is_copied_again() {
+    let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let open = |top: &Path, name| File::open(top.join(name)).unwrap();
+    ["plain", "linked"].into_iter().for_each(|name| fs::write(from.path().join(name), name).unwrap());
+    fs::hard_link(from.path().join("linked"), from.path().join("second")).unwrap();
+    for value in [b"old", b"new"] {
+        ["plain", "linked"].into_iter().for_each(|name| open(from.path(), name).set_xattr(b"user.k", value).unwrap());
+        copy(from.path(), to.path(), 2);
+        for name in ["plain", "linked", "second"] {
+            assert_eq!(open(to.path(), name).xattrs().unwrap(), [(b"user.k".to_vec(), value.to_vec())]);
+        }
+        assert_eq!(listing(from.path()), listing(to.path()));
+    }
+}
+
 /// Aim: a file is copied under another name, over a symlink without following it; a directory in its way is an error that
 /// names the place.
 #[test]
@@ -140,7 +176,7 @@ fn what_is_no_file_stays() {
     let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
     let open = || PosixDirectory::open(folder.path().to_path_buf()).unwrap();
     let copied = copy_file((open(), b"file".to_vec()), (open(), b"socket".to_vec()), 2, &Counts::default());
-    assert!(copied.unwrap_err().to_string().contains("socket"));
+    assert!(copied.unwrap_err().to_string().starts_with("file: a device, pipe or socket"));
     assert!(std::os::unix::net::UnixStream::connect(&socket).is_ok());
 }
 

@@ -224,10 +224,12 @@ pub fn clear(directory: &dyn Directory, name: &[u8], there: Option<&Entry>) -> R
     match there.map(|there| there.kind) {
         None => Ok(()),
         Some(Kind::File | Kind::Symlink) => directory.remove(name),
-        Some(Kind::Directory) => Err(ErrorKind::IsADirectory.into()),
+        Some(Kind::Directory) => {
+            Err(Error::new(ErrorKind::IsADirectory, "the destination has a directory there; remove it, and copy again"))
+        }
         Some(Kind::Special(..)) => Err(Error::new(
             ErrorKind::AlreadyExists,
-            "a device, pipe or socket is there, and a copy doesn't take its place",
+            "a device, pipe or socket is there, and a copy doesn't take its place; remove it, and copy again",
         )),
     }
 }
