@@ -156,6 +156,9 @@ def measure_commands(figures: dict[str, float], change: Path, point: Path) -> No
     time.sleep(SETTLE_S)
     with measured(figures, "recursive `dfs_remove`"):
         remove_tree()
+    # A short removal ends before aggregation has freed anything.
+    with measured(figures, "the half minute after it"):
+        time.sleep(SETTLE_S)
 
 
 def main(files: int, directory: Path) -> None:

@@ -1,6 +1,7 @@
 """tables.py: puts the last figures of `compare.py` into docs/performance.md, as medians with their ranges."""
 
 import json
+import re
 import statistics
 import sys
 from pathlib import Path
@@ -40,17 +41,35 @@ def spread(values: list[float]) -> str:
     return f"{median:{form}}" + (f" ({min(values):{form}} to {max(values):{form}})" if len(values) > 1 else "")
 
 
+def markdown(rows: list[list[str]]) -> str:
+    head, *body = rows
+    return "\n".join(f"| {' | '.join(row)} |" for row in [head, ["---", *["--:"] * (len(head) - 1)], *body])
+
+
+def table_of_jobs(rounds: list[Round]) -> str:
+    """For figures that are named "job: measure": a row for each job, and a column for each measure and system."""
+    systems = list(rounds[0])
+    names = [name.split(": ") for name in rounds[0][systems[0]]]
+    jobs, measures = (list(dict.fromkeys(words)) for words in zip(*names, strict=True))
+    columns = [(measure, system) for measure in measures for system in systems]
+    head = ["", *(f"{measure}, {HEADINGS[system]}" for measure, system in columns)]
+    rows = [[job, *(spread([each[system][f"{job}: {measure}"] for each in rounds]) for measure, system in columns)] for job in jobs]
+    return markdown([head, *rows])
+
+
 def table(part: Part, rounds: list[Round]) -> str:
     """A ratio is taken within each round."""
+    if not part.peers:
+        return table_of_jobs(rounds)
     systems = list(rounds[0])
     compared = [(system, peer) for system in systems for peer in systems if system in part.ours and peer in part.yardsticks]
     head = [HEADINGS[system] for system in systems] + [f"speed {HEADINGS[system]}, to {HEADINGS[peer]}'s" for system, peer in compared]
-    rows = [["", *head], ["---", *["--:"] * len(head)]]
+    rows = [["", *head]]
     for row in rounds[0][systems[0]]:
         figures = [[each[system][row] for each in rounds] for system in systems]
         ratios = [[(each[system][row] / each[peer][row]) ** (-1 if part.has_times else 1) for each in rounds] for system, peer in compared]
         rows.append([row, *map(spread, figures + ratios)])
-    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
+    return markdown(rows)
 
 
 def main() -> None:
@@ -63,7 +82,7 @@ def main() -> None:
             continue
         rounds = json.loads(results.read_text())
         before, shown, after = page.split(mark)
-        if missing := [system for system, heading in HEADINGS.items() if f"| {heading} |" in shown and system not in rounds[0]]:
+        if missing := [system for system, heading in HEADINGS.items() if re.search(rf"[|,] {heading} \|", shown) and system not in rounds[0]]:
             sys.exit(f"{results} lacks {', '.join(missing)}, which the manual shows: run `make bench PARTS={name}` with all its systems")
         page = f"{before}{mark}\n\n{table(part, rounds)}\n\n{mark}{after}"
     file.write_text(page, "utf-8")
