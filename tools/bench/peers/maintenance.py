@@ -7,6 +7,7 @@ The container has so many files of 100 bytes, 1,000 in each directory. CPU time 
 import ctypes
 import json
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -18,6 +19,8 @@ from pathlib import Path
 from systems import SERVERS, create_redundant_container, run, start_engines
 
 FILES_PER_DIRECTORY = 1000
+LARGE_FILES = 96
+LARGE_FILE_BYTES = 16 << 20
 SAMPLE_S = 0.1
 TIMEOUT_S = 3600
 # Longer than the age at which aggregation takes versions.
@@ -161,6 +164,22 @@ def measure_commands(figures: dict[str, float], change: Path, point: Path) -> No
         time.sleep(SETTLE_S)
 
 
+def measure_large_files(figures: dict[str, float], directory: Path) -> None:
+    """Two thirds of them have a replica on the excluded rank."""
+    local = directory / "large"
+    local.mkdir()
+    data = os.urandom(LARGE_FILE_BYTES)
+    for number in range(LARGE_FILES):
+        (local / str(number)).write_bytes(data)
+    properties = "--properties=rd_lvl:rank,rd_fac:1"
+    run("daos", "container", "create", "dev", "large", "--type=POSIX", "--file-oclass=RP_2G1", properties)
+    run("daos", "filesystem", "copy", "--src", local, "--dst", "daos://dev/large")
+    shutil.rmtree(local)
+    time.sleep(SETTLE_S)
+    with measured(figures, "rebuild of about 1 GiB of large files"):
+        change_rank("exclude", 1)
+
+
 def main(files: int, directory: Path) -> None:
     # The peak then shows how much of the memory tier is used.
     os.environ["DAOS_THIN_MEMORY"] = "1"
@@ -174,6 +193,7 @@ def main(files: int, directory: Path) -> None:
     figures: dict[str, float] = {}
     measure_engines(figures, change)
     measure_commands(figures, change, directory / "mount")
+    measure_large_files(figures, directory)
     (directory / "figures.json").write_text(json.dumps(figures))
 
 
