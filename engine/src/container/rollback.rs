@@ -4,6 +4,9 @@
 //! container, its handles answer INPROGRESS on data, and every target discards what is later than the snapshot, in
 //! small steps that may be repeated. When every target of every rank has said that it is done, the intention goes. A
 //! service that is restarted in between takes it up again.
+//!
+//! A target that is lost meanwhile gets the result from the others when it returns. If it has the only copy of something, it can't, and
+//! waiting for it would hold up the rebuild of the whole pool. The rollback then fails, and leaves the container unclean.
 
 use super::handles::takeover;
 use super::lifecycle::check_write;
@@ -28,7 +31,7 @@ impl ContService {
     ///
     /// # Errors
     /// `NO_HDL`; `NO_PERM`; `INPROGRESS`: a target that was away is being rebuilt; `NONEXIST`: no such snapshot; `BUSY`: other handles are open, or it is on its way to another
-    /// snapshot; `NOSPACE`.
+    /// snapshot; `NOSPACE`; `RF`: it is unclean.
     pub async fn rollback(
         self: &Rc<Self>,
         cluster: &Rc<Cluster>,
@@ -45,7 +48,10 @@ impl ContService {
                 return Err(Der::BUSY.err(format!("container {uuid} is being rolled back to {epoch}")));
             }
             Some(_) => {}
-            None => self.begin_rollback(cluster, uuid, cont, request.epoch)?,
+            None => {
+                self.check_all_copies(uuid, &cont)?;
+                self.begin_rollback(cluster, uuid, cont, request.epoch)?;
+            }
         }
         self.db.settled().await?;
         self.work_on_rollback(cluster, uuid);
@@ -54,8 +60,29 @@ impl ContService {
             cluster.node.runtime.sleep(Duration::from_millis(5)).await;
             waited += Duration::from_millis(5);
         }
-        let under_way = self.db.state.borrow().conts.get(&uuid).is_some_and(|cont| cont.rolling_back.is_some());
-        Ok(ContProgressReply { done: !under_way, epoch: request.epoch })
+        let found = self.db.state.borrow().conts.get(&uuid).cloned();
+        let done = found.as_ref().is_none_or(|cont| cont.rolling_back.is_none());
+        if let Some(cont) = found.filter(|_| done) {
+            self.check_all_copies(uuid, &cont)?;
+        }
+        Ok(ContProgressReply { done, epoch: request.epoch })
+    }
+
+    fn check_all_copies(&self, uuid: Uuid, cont: &Container) -> Result<()> {
+        let clean = self.pool_map.check_clean(uuid, cont);
+        clean.map_err(|error| error.with_message(format!("{}. Then repeat the rollback", error.message())))
+    }
+
+    async fn note_missing_copies(&self, cluster: &Rc<Cluster>, uuid: Uuid) -> Result<()> {
+        let (_, cont) = self.find(&ContName::Uuid(uuid))?;
+        if self.pool_map.keep_unclean(cluster, uuid, cont).await? {
+            tracing::warn!(
+                "pool {}: container {uuid} is only partly rolled back, since ranks with its only copies are away; \
+                 bring them back, set it healthy, and repeat the rollback",
+                self.db.pool
+            );
+        }
+        Ok(())
     }
 
     fn begin_rollback(&self, cluster: &Cluster, uuid: Uuid, mut cont: Container, epoch: Epoch) -> Result<()> {
@@ -132,8 +159,11 @@ impl ContService {
             let (_, cont) = self.find(&ContName::Uuid(uuid))?;
             return self.db.step(cluster, self.without_later_snapshots(uuid, cont, epoch)).await.map(|()| false);
         }
+        // A target may be left out of the order and be back at its end, or be excluded while it is on its way.
+        self.note_missing_copies(cluster, uuid).await?;
         let action = HistoryAction::Discard { after: epoch, stamp: cluster.node.clock.now() };
         let is_done = self.on_history(cluster, uuid, action).await?.done;
+        self.note_missing_copies(cluster, uuid).await?;
         let is_posix = props::number(&self.find(&ContName::Uuid(uuid))?.1.props, props::co::LAYOUT_TYPE)
             == props::CONT_LAYOUT_POSIX;
         if is_done && is_posix && self.is_pool_upgraded() {

@@ -116,6 +116,19 @@ impl MapService {
         }
     }
 
+    /// If a container is unclean now, has it stay so when the ranks are back; whether that is new.
+    ///
+    /// # Errors
+    /// As [`MapService::set_status`].
+    pub(crate) async fn keep_unclean(&self, cluster: &Rc<Cluster>, uuid: Uuid, mut cont: Container) -> Result<bool> {
+        let before = Status::of(&cont);
+        if before.is_unclean || !self.is_unclean(&cont) {
+            return Ok(false);
+        }
+        Status { is_unclean: true, ..before }.set(&mut cont.props);
+        self.set_status(cluster, (uuid, cont), before).await.map(|()| true)
+    }
+
     /// A container's properties as a query shows them: with its health as it is now.
     pub(crate) fn with_health(&self, cont: Container) -> Container {
         self.with_status(cont, 0)

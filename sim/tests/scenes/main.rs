@@ -19,6 +19,7 @@ mod reading;
 mod rebuild;
 mod rebuild_costs;
 mod repair;
+mod rollback;
 mod scale;
 mod service_store;
 mod traffic;

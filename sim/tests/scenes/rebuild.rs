@@ -44,7 +44,7 @@ impl Scene {
     }
 
     /// Kills a rank, and waits until the others go on without it.
-    async fn lose(&self, rank: u32) {
+    pub async fn lose(&self, rank: u32) {
         self.world.kill(rank);
         self.world.keep_down(rank, true);
         self.until(2, ComponentState::Down).await;
@@ -69,7 +69,7 @@ impl Scene {
     }
 
     /// Checks that all replicas of an object are the same; how many values they have.
-    async fn verify(&self, number: u64) -> u64 {
+    pub async fn verify(&self, number: u64) -> u64 {
         let object = self.open(number).expect("an object");
         object.verify(&self.client.context, 0).await.expect("equal replicas").akeys
     }
@@ -193,32 +193,6 @@ fn what_was_taken_back_stays_so() {
         scene.until(6, ComponentState::UpIn).await;
         for number in 0..OBJECTS {
             assert_eq!(scene.verify(number).await, if number < OBJECTS / 2 { 3 } else { 0 });
-        }
-    });
-}
-
-/// Aim: the same for a rank that is lost in the middle of a long rollback, after it has reported a later watermark.
-#[test]
-fn a_rank_is_lost_during_a_rollback() {
-    const OBJECTS: u64 = 30;
-    Scene::play(3, 1, "RP_3G1", async |scene| {
-        let Client { context, container, .. } = &scene.client;
-        join_all((0..OBJECTS).map(|number| scene.write(number, b"before", 1))).await;
-        let snapshot = container.create_snapshot(context, String::new()).await.expect("a snapshot");
-        join_all((0..OBJECTS).map(|number| scene.write(number, b"after", 1))).await;
-        daos_failpoints::take_small_steps(true);
-        daos_failpoints::stop_at(FailPoint::PartAggregated, 0);
-        let lose_midway = async {
-            scene.await_rank_at(2, FailPoint::PartAggregated).await;
-            scene.world.sleep(Duration::from_secs(4)).await;
-            scene.lose(2).await;
-            daos_failpoints::go_on();
-        };
-        join(container.rollback(context, snapshot), lose_midway).await.0.expect("a rollback");
-        scene.world.keep_down(2, false);
-        scene.until(6, ComponentState::UpIn).await;
-        for number in 0..OBJECTS {
-            assert_eq!(scene.verify(number).await, 3);
         }
     });
 }
