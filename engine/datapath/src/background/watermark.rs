@@ -38,8 +38,9 @@ pub(crate) fn advance(target: &Target, shard: &PoolShard) -> Result<()> {
         store.vos.track_since(stamp)?;
     }
     store.vos.remember_epoch(stamp)?;
-    // Prepared transactions are not known before the shard serves.
-    let whole_until = shard.store().map_or(0, |_| shard.oldest_transaction().unwrap_or(now).min(now).saturating_sub(1));
+    // Prepared transactions are not known before the shard serves. What a rollback has yet to change gets the time of its beginning.
+    let can_vouch = shard.store().is_ok() && !shard.is_rolling_back();
+    let whole_until = if can_vouch { shard.oldest_transaction().unwrap_or(now).min(now).saturating_sub(1) } else { 0 };
     shard.availability.stamp.set(Some(Stamp {
         watermark: Watermark { stamp, whole_until, ..last },
         commits: store.vos.commits(),

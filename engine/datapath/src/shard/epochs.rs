@@ -345,6 +345,11 @@ impl History {
         })
     }
 
+    /// Whether a rollback has begun here, and its end isn't known yet.
+    pub(super) fn is_discarding(&self) -> bool {
+        self.discarding.get()
+    }
+
     /// Puts requests off until a word later than `stamp`; whether this is later than the last word.
     pub fn begin_discard(&self, stamp: Epoch) -> bool {
         if stamp <= self.known.borrow().stamp {

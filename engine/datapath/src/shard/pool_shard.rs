@@ -204,6 +204,11 @@ impl PoolShard {
         self.containers.borrow().values().filter_map(|opened| opened.dtx.locks.oldest_epoch()).min()
     }
 
+    /// Whether a container is being rolled back here.
+    pub(crate) fn is_rolling_back(&self) -> bool {
+        self.histories.borrow().values().any(|history| history.is_discarding())
+    }
+
     /// Takes note of a version of the pool's map.
     pub fn learn_map_version(&self, version: u32) {
         self.map_version.set(self.map_version.get().max(version));
