@@ -94,6 +94,7 @@ fn main() {
         Some("follow") => follow::run(),
         Some("races") => races::run(),
         Some("moved-out") => races::moved_out(),
+        Some("exchanged") => races::exchanged(),
         Some("stale") => stale::run(),
         Some("paths") => paths::run(),
         Some("listing") => listing::run(),

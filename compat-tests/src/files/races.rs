@@ -10,6 +10,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::scope;
 
 const ROUNDS: u64 = 300;
+/// Of a tree whose removal takes long enough to be met.
+const FILES: usize = 1000;
 
 pub fn run() {
     let place = Place::new(false);
@@ -38,7 +40,6 @@ pub fn run() {
 
 /// A directory is moved out of a tree that is being removed, and keeps what is put into it afterwards.
 pub fn moved_out() {
-    const FILES: usize = 1000;
     let place = Place::new(false);
     let (mover, remover) = (&place.mount(false), &place.mount(false));
     let rescue = |round: u64| {
@@ -48,8 +49,7 @@ pub fn moved_out() {
         let late = Vec::from_iter((0..20).map(|number| format!("late {number}")));
         let is_moved = scope(|scope| {
             let removal = scope.spawn(|| names::remove(remover, &remover.root, b"tree", true).expect("the tree goes"));
-            let is_there = |number: usize| open(mover, &directory, &number.to_string(), libc::O_RDONLY).is_ok();
-            while (0..20).all(is_there) && !removal.is_finished() {}
+            while has_first_files(mover, &directory) && !removal.is_finished() {}
             let is_moved =
                 names::rename(mover, &tree, b"directory", &mover.root, &round.to_string().into_bytes()).is_ok();
             late.iter().filter(|_| is_moved).for_each(|name| drop(create(mover, &directory, name)));
@@ -61,6 +61,31 @@ pub fn moved_out() {
         is_moved
     };
     assert_eq!((0..20).filter(|round| rescue(*round)).take(2).count(), 2, "the removal always ends before the move");
+}
+
+/// A tree is exchanged for another while it is being removed, and that one stays.
+pub fn exchanged() {
+    let place = Place::new(false);
+    let (mover, remover) = (&place.mount(false), &place.mount(false));
+    let next = open_folder(mover, &mover.root, "next", 0);
+    create(mover, &next, "kept");
+    let exchange = |_: &u32| {
+        let tree = open_folder(mover, &mover.root, "tree", 0);
+        (0..FILES).for_each(|number| drop(create(mover, &tree, &number.to_string())));
+        scope(|scope| {
+            let removal = scope.spawn(|| errno(names::remove(remover, &remover.root, b"tree", true)));
+            while has_first_files(mover, &tree) && !removal.is_finished() {}
+            let is_exchanged = names::exchange(mover, &mover.root, b"tree", &mover.root, b"next").is_ok();
+            assert_eq!(removal.join().expect("no panic"), if is_exchanged { libc::ENOENT } else { 0 });
+            is_exchanged
+        })
+    };
+    (0..20).find(exchange).expect("an exchange before the removal ends");
+    open(mover, &next, "kept", libc::O_RDONLY).expect("a file of the other tree");
+}
+
+fn has_first_files(dfs: &Dfs, directory: &Node) -> bool {
+    (0..20).all(|number| open(dfs, directory, &number.to_string(), libc::O_RDONLY).is_ok())
 }
 
 /// `O_CREAT` gives a file, also while another mount removes the name.

@@ -42,6 +42,12 @@ fn a_moved_directory_keeps_its_new_files() {
     holds("moved-out");
 }
 
+/// Aim: nor does it go on with another tree that takes the name.
+#[test]
+fn an_exchanged_tree_stays() {
+    holds("exchanged");
+}
+
 /// Aim: what a mount remembers of entries decides nothing when another one has changed them.
 #[test]
 fn stale_entries() {

@@ -110,11 +110,18 @@ pub fn remove_if(
     let directory = parent.directory()?;
     check_name(name)?;
     let mut seen = dfs.dentries.take_verbatim(parent.oid, name);
+    let mut emptied = None;
     loop {
-        match remove_entry(dfs, &directory.object, name, seen.take(), &check)? {
+        // Another tree may have taken the name of the one that was moved away.
+        let check =
+            |now: &Inode| if emptied.is_none_or(|oid| oid == now.oid) { check(now) } else { Errno::err(libc::ENOENT) };
+        match remove_entry(dfs, &directory.object, name, seen.take(), check)? {
             Removed::Whole(oid) => return Ok(oid),
             // What is below goes piece by piece, however much it is; then the directory, unless it has been filled again.
-            Removed::Not(oid) if force => remove_contents(dfs, (&directory.object, name), oid)?,
+            Removed::Not(oid) if force => {
+                emptied = Some(oid);
+                remove_contents(dfs, (&directory.object, name), oid)?;
+            }
             Removed::Not(_) => return Errno::err(libc::ENOTEMPTY),
         }
     }

@@ -1,7 +1,7 @@
 //! The transactions that remove entries: one entry, or all that is below a directory.
 //!
 //! A directory that is moved out of the tree meanwhile loses nothing that is put into it afterwards: each listing is followed by a look at
-//! the entries that lead to it.
+//! the entries that lead to it, as far down as [`WATCHED_DEPTH`].
 //!
 //! Cost of a tree: a listing, those lookups and a commit for up to [`BATCH`] entries. Directories and hard links take a commit each.
 
