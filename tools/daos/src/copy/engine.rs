@@ -291,16 +291,17 @@ impl Copy<'_> {
         let (folder, name) = (&single.folder, single.new_name.as_ref().unwrap_or(&single.name));
         let open = || {
             let there = if folder.fresh { None } else { folder.to.entry(name)? };
-            match there {
-                Some(there) if is_copy_of(&there, &single.entry) && self.update_xattrs(&single, name, &there)? => {
-                    count(&self.counts.there, 1);
-                    count(&self.counts.bytes, there.bytes);
-                    return Ok(None);
-                }
-                Some(there) if single.may_overwrite(&there) => {}
-                _ => clear(&*folder.to, name, there.as_ref())?,
+            if let Some(there) = there.filter(|there| is_copy_of(there, &single.entry))
+                && self.update_xattrs(&single, name, &there)?
+            {
+                count(&self.counts.there, 1);
+                count(&self.counts.bytes, there.bytes);
+                return Ok(None);
             }
-            let (from, to) = (folder.from.open(&single.name)?, folder.to.create(name)?);
+            // The earlier copy stays if the source can't be opened.
+            let from = folder.from.open(&single.name)?;
+            clear(&*folder.to, name, there.filter(|there| !single.may_overwrite(there)).as_ref())?;
+            let to = folder.to.create(name)?;
             Ok(Some(Contents { from, to, is_sparse: single.entry.is_sparse }))
         };
         let made = self.hard_links.make(&single.entry, (&*folder.from, &single.name), (&folder.to, name), open)?;
