@@ -1,8 +1,11 @@
 //! `daos filesystem copy` and paths that stand for containers, on a running system.
 
 use crate::harness::{System, is_root, text};
+use rustix::fs::inotify;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::CStr;
 use std::fs::{self, FileTimes, Permissions};
+use std::mem::MaybeUninit;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -78,19 +81,32 @@ fn daos(system: &System, folder: &Path, arguments: &[&str]) -> String {
     said
 }
 
-/// Starts a copy and kills it once it has had so many files below a folder open.
-fn interrupt(mut copy: Command, folder: &Path, files: usize) {
+/// Starts a copy, and kills it once it has done so many files.
+fn interrupt(mut copy: Command, files: usize, mut done: impl FnMut() -> usize) {
     let mut child = copy.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    let (started, mut seen) = (Instant::now(), BTreeSet::new());
-    while seen.len() < files {
-        let open = fs::read_dir(format!("/proc/{}/fd", child.id())).expect("it runs");
-        let names = open.flatten().filter_map(|entry| fs::read_link(entry.path()).ok());
-        seen.extend(names.filter(|name| name.starts_with(folder) && name.is_file()));
+    let started = Instant::now();
+    while done() < files {
         assert!(child.try_wait().expect("it is ours").is_none(), "it ended before it was interrupted");
         assert!(started.elapsed() < Duration::from_secs(60), "it does not get on");
+        std::thread::sleep(Duration::from_millis(1));
     }
     child.kill().expect("it is killed");
     assert_eq!(child.wait().expect("it ends").signal(), Some(libc::SIGKILL), "it ended before it was interrupted");
+}
+
+/// Counts the files of a directory that have been read and closed.
+fn count_read(directory: &Path) -> impl FnMut() -> usize + use<> {
+    let watch = inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC).expect("inotify");
+    inotify::add_watch(&watch, directory, inotify::WatchFlags::CLOSE_NOWRITE).expect("a watch");
+    let mut names = BTreeSet::new();
+    move || {
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut events = inotify::Reader::new(&watch, &mut buffer);
+        while let Ok(event) = events.next() {
+            names.extend(event.file_name().map(CStr::to_owned));
+        }
+        names.len()
+    }
 }
 
 /// Fails with what differs.
@@ -118,7 +134,7 @@ fn trees_there_and_back() {
     };
 
     // A container that isn't there yet is made; the copy lands in its root under its own name.
-    interrupt(copy("tree", "daos://dev/first"), &folder.path().join("tree"), 70);
+    interrupt(copy("tree", "daos://dev/first"), 50, count_read(&folder.path().join("tree")));
     let said = daos(&system, folder.path(), &["fs", "copy", "-s", "tree", "-d", "daos://dev/first"]);
     assert!(said.contains("Files:       301") && said.contains("Links:       1"), "{said}");
     assert!(said.contains("were there already"), "nothing was left of the first try: {said}");
@@ -128,7 +144,8 @@ fn trees_there_and_back() {
     assert!(attribute.contains("test"), "{attribute}");
 
     // A destination that isn't there becomes the copy, and is gone on with although it is there by then.
-    interrupt(copy("daos://dev/second/tree", "back"), &folder.path().join("back"), 100);
+    let count_made = || fs::read_dir(folder.path().join("back")).map_or(0, Iterator::count);
+    interrupt(copy("daos://dev/second/tree", "back"), 50, count_made);
     daos(&system, folder.path(), &["fs", "copy", "-s", "daos://dev/second/tree", "-d", "back"]);
     same(&tree(&folder.path().join("back")), &wanted);
     assert!(fs::metadata(folder.path().join("back/sparse")).expect("it").blocks() < 1000, "holes are filled");
