@@ -18,6 +18,7 @@ const BATCH_FILES: usize = 32;
 const SMALL_BYTES: usize = 64 << 10;
 /// Files, or batches of them, that wait at most: a thread that lists a directory copies further ones itself.
 const WAITING_MAX: usize = 4096;
+const DEFAULT_ACL: &[u8] = b"system.posix_acl_default";
 
 /// What was copied, counted while it goes on.
 #[derive(Debug, Default)]
@@ -186,6 +187,7 @@ impl Copy<'_> {
 
     /// Finds what is in a directory; makes the directories and symlinks.
     fn list(&self, folder: &Arc<Folder>, block: &mut [u8]) -> Result<()> {
+        folder.suspend_default_acl().map_err(|error| placed(error, &folder.path))?;
         let mut batch = Vec::new();
         let visit = &mut |name: Vec<u8>, entry: Entry| {
             let path = folder.path_of(&name);
@@ -409,8 +411,9 @@ impl Single {
         // A set-id file would run the new contents with the old owner's rights.
         let is_set_id = there.mode & (libc::S_ISUID | libc::S_ISGID) != 0;
         // In a tree, its other names may stand for other files of the source by now.
-        let is_shared = there.links > 1 && self.new_name.is_none();
-        there.kind == Kind::File && !is_set_id && !is_shared
+        let is_shared = there.links > 1;
+        let is_read_only = there.mode & libc::S_IWUSR == 0;
+        there.kind == Kind::File && !is_set_id && !(self.new_name.is_none() && (is_shared || is_read_only))
     }
 
     /// The whole file, if it is still small, has no extended attributes, and its name is free in the destination.
@@ -433,6 +436,19 @@ impl Single {
 }
 
 impl Folder {
+    /// Keeps new entries from inheriting the default ACL that an earlier copy has brought. It is set again with the other attributes.
+    fn suspend_default_acl(&self) -> Result<()> {
+        let has_it = |of: &dyn Directory| of.xattrs().map(|all| all.iter().any(|(name, _)| name == DEFAULT_ACL));
+        if self.fresh || !has_it(&*self.from)? || !has_it(&*self.to)? {
+            return Ok(());
+        }
+        match self.to.remove_xattr(DEFAULT_ACL) {
+            // Setting it will be refused too, and counted then.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+            done => done,
+        }
+    }
+
     fn path_of(&self, name: &[u8]) -> Vec<u8> {
         if self.path.is_empty() { name.to_vec() } else { [&self.path, &b"/"[..], name].concat() }
     }
@@ -469,6 +485,8 @@ fn is_copy_of(there: &Entry, entry: &Entry) -> bool {
 fn copied_xattrs(from: &dyn Attributes) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let mut xattrs = from.xattrs()?;
     xattrs.retain(|(name, _)| name != LINK_TO_CONTAINER && name != MARK);
+    // An ACL may take away the right to set the others.
+    xattrs.sort_by_key(|(name, _)| name.starts_with(b"system."));
     Ok(xattrs)
 }
 

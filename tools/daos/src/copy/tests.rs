@@ -124,6 +124,65 @@ fn a_changed_attribute_is_copied_again() {
     }
 }
 
+/// Aim: an ordinary user's repeated copy updates files that are read-only, also by their ACL.
+#[test]
+fn read_only_files_are_copied_again() {
+    let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (source, copied) = (from.path().join("file"), to.path().join("file"));
+    let as_user = || {
+        // Capabilities belong to a thread, and pass to those that it starts.
+        let mut sets = rustix::thread::capabilities(None).unwrap();
+        sets.effective.remove(rustix::thread::CapabilitySet::DAC_OVERRIDE);
+        rustix::thread::set_capabilities(None, sets).unwrap();
+        for (contents, value) in [("old", b"old"), ("newer", b"old"), ("newer", b"new")] {
+            let file = File::create_new(from.path().join("next")).unwrap();
+            file.write_all_at(contents.as_bytes(), 0).unwrap();
+            file.set_xattr(b"system.posix_acl_access", &acl(6)).unwrap();
+            file.set_xattr(b"user.k", value).unwrap();
+            file.set_permissions(Permissions::from_mode(0o444)).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            fs::rename(from.path().join("next"), &source).unwrap();
+            assert_eq!(number(&copy(from.path(), to.path(), 1).unsupported), 0);
+            assert_eq!(listing(from.path()), listing(to.path()));
+            assert_eq!(sorted_xattrs(&copied), sorted_xattrs(&source));
+        }
+    };
+    std::thread::scope(|scope| scope.spawn(as_user).join()).unwrap();
+}
+
+/// Aim: what a repeated copy adds doesn't inherit the default ACL that the first one has brought.
+#[test]
+fn a_copied_default_acl_is_not_inherited() {
+    let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    copy_with_default_acl(from.path(), to.path());
+    File::open(from.path()).unwrap().remove_xattr(b"system.posix_acl_default").unwrap();
+    fs::write(from.path().join("file"), "private").unwrap();
+    fs::create_dir(from.path().join("directory")).unwrap();
+    copy_with_default_acl(from.path(), to.path());
+    for name in ["", "file", "directory"] {
+        assert_eq!(sorted_xattrs(&to.path().join(name)), sorted_xattrs(&from.path().join(name)));
+    }
+}
+
+fn copy_with_default_acl(from: &Path, to: &Path) {
+    File::open(from).unwrap().set_xattr(b"system.posix_acl_default", &acl(7)).unwrap();
+    copy(from, to, 1);
+}
+
+/// An ACL in the kernel's format that gives the owner these permissions, and lets user 4242 and all others read.
+fn acl(owner: u16) -> Vec<u8> {
+    let entries = [(1u16, owner, u32::MAX), (2, 4, 4242), (4, 4, u32::MAX), (0x10, 4, u32::MAX), (0x20, 4, u32::MAX)];
+    let entries =
+        entries.map(|(tag, bits, id)| [&tag.to_le_bytes()[..], &bits.to_le_bytes(), &id.to_le_bytes()].concat());
+    [2u32.to_le_bytes().to_vec(), entries.concat()].concat()
+}
+
+fn sorted_xattrs(path: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut xattrs = File::open(path).unwrap().xattrs().unwrap();
+    xattrs.sort();
+    xattrs
+}
+
 /// Aim: a file is copied under another name, over a symlink without following it; a directory in its way is an error that
 /// names the place.
 #[test]
