@@ -30,8 +30,8 @@ impl ContService {
     /// Takes a container back, for a while: asked again until done.
     ///
     /// # Errors
-    /// `NO_HDL`; `NO_PERM`; `INPROGRESS`: a target that was away is being rebuilt; `NONEXIST`: no such snapshot; `BUSY`: other handles are open, or it is on its way to another
-    /// snapshot; `NOSPACE`; `RF`: it is unclean.
+    /// `NO_HDL`; `NO_PERM`; `INPROGRESS`: a target that was away, or the container, is being rebuilt; `NONEXIST`: no such snapshot; `BUSY`: other handles are open, or it is on its way to another
+    /// snapshot; `NOSPACE`; `RF`: it is unclean, or its only copies are away.
     pub async fn rollback(
         self: &Rc<Self>,
         cluster: &Rc<Cluster>,
@@ -44,6 +44,10 @@ impl ContService {
             return Err(Der::INPROGRESS.err("a target of the pool is being filled"));
         }
         match cont.rolling_back {
+            // Its destinations could pull what their sources haven't discarded yet.
+            None if self.pool_map.is_recovering(uuid) => {
+                return Err(Der::INPROGRESS.err(format!("container {uuid} is being rebuilt after a loss")));
+            }
             Some(epoch) if epoch != request.epoch => {
                 return Err(Der::BUSY.err(format!("container {uuid} is being rolled back to {epoch}")));
             }
@@ -69,7 +73,8 @@ impl ContService {
     }
 
     fn check_all_copies(&self, uuid: Uuid, cont: &Container) -> Result<()> {
-        let clean = self.pool_map.check_clean(uuid, cont);
+        let clean =
+            self.pool_map.check_clean(uuid, cont).and_then(|()| self.pool_map.check_none_may_return(uuid, cont));
         clean.map_err(|error| error.with_message(format!("{}. Then repeat the rollback", error.message())))
     }
 

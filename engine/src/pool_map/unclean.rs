@@ -9,7 +9,7 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::records::{Change, Container};
 use crate::pool_map::state::MapService;
 use daos_common::health::Exposure;
-use daos_common::pool_map::PoolMap;
+use daos_common::pool_map::{PoolMap, Spared, Target};
 use daos_common::props::{
     Prop, PropValue, STATUS_ACCEPTED, STATUS_ENFORCES_FACTOR, STATUS_HEALTHY, STATUS_UNCLEAN, co, number,
 };
@@ -114,6 +114,27 @@ impl MapService {
             true => Err(daos_common::health::unclean(uuid)),
             false => Ok(()),
         }
+    }
+
+    /// That no rank can still return with the only copies of a container that was set healthy without it.
+    ///
+    /// # Errors
+    /// `RF`.
+    pub(crate) fn check_none_may_return(&self, uuid: Uuid, cont: &Container) -> Result<()> {
+        let is_accepted = Status::of(cont).flags & STATUS_ACCEPTED != 0;
+        let keeps_shards = |target: &Target| target.spared == Spared::None;
+        if !is_accepted || !self.db.map().exceeds_factor(cont.spread().level, cont.factor(), 0, keeps_shards) {
+            return Ok(());
+        }
+        Err(Der::RF.err(format!(
+            "ranks with the only copies of container {uuid} are away, and may return with them. Bring them back (dmg system start), \
+             or give them up (dmg pool exclude), and wait for the rebuild"
+        )))
+    }
+
+    /// Whether frozen groups of a container are being rebuilt.
+    pub(crate) fn is_recovering(&self, uuid: Uuid) -> bool {
+        self.db.state.borrow().losses.recovering(&self.db.map()).any(|(cont, _)| cont == uuid)
     }
 
     /// If a container is unclean now, has it stay so when the ranks are back; whether that is new.
