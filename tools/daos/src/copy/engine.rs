@@ -1,5 +1,6 @@
 //! The threads that copy, and what they share.
 
+use super::acls;
 use super::contents::Contents;
 use super::hard_links::{HardLinks, Made};
 use super::placed::placed;
@@ -18,7 +19,6 @@ const BATCH_FILES: usize = 32;
 const SMALL_BYTES: usize = 64 << 10;
 /// Files, or batches of them, that wait at most: a thread that lists a directory copies further ones itself.
 const WAITING_MAX: usize = 4096;
-const DEFAULT_ACL: &[u8] = b"system.posix_acl_default";
 
 /// What was copied, counted while it goes on.
 #[derive(Debug, Default)]
@@ -48,6 +48,8 @@ struct Folder {
     path: Vec<u8>,
     /// The destination was made by this copy, and had nothing in it.
     fresh: bool,
+    /// Entries of the destination lose the ACLs that their sources lack.
+    revokes_acls: bool,
     /// Pieces of work in it that aren't done, its listing included.
     open: AtomicUsize,
 }
@@ -108,7 +110,8 @@ pub fn copy_directory(
     counts: &Counts,
 ) -> Result<()> {
     let entry = Some(from.own()?);
-    let top = Folder { from, to, entry, above: None, path: Vec::new(), fresh, open: AtomicUsize::new(1) };
+    let revokes_acls = !fresh && !acls::suspend_default(&*from, &*to)?;
+    let top = Folder { from, to, entry, above: None, path: Vec::new(), fresh, revokes_acls, open: AtomicUsize::new(1) };
     let queue = Queue { directories: vec![Arc::new(top)], ..Queue::default() };
     run(queue, threads, counts)
 }
@@ -126,7 +129,16 @@ pub fn copy_file(
     let ((from, name), (to, new_name)) = (from, to);
     let entry = from.entry(&name)?.ok_or(ErrorKind::NotFound)?;
     let open = AtomicUsize::new(1);
-    let folder = Arc::new(Folder { from, to, entry: None, above: None, path: Vec::new(), fresh: false, open });
+    let folder = Arc::new(Folder {
+        from,
+        to,
+        entry: None,
+        above: None,
+        path: Vec::new(),
+        fresh: false,
+        revokes_acls: false,
+        open,
+    });
     let single = Single { folder, name, new_name: Some(new_name), entry };
     run(Queue { files: vec![Work::Single(single)], ..Queue::default() }, threads, counts)
 }
@@ -187,7 +199,6 @@ impl Copy<'_> {
 
     /// Finds what is in a directory; makes the directories and symlinks.
     fn list(&self, folder: &Arc<Folder>, block: &mut [u8]) -> Result<()> {
-        folder.suspend_default_acl().map_err(|error| placed(error, &folder.path))?;
         let mut batch = Vec::new();
         let visit = &mut |name: Vec<u8>, entry: Entry| {
             let path = folder.path_of(&name);
@@ -218,9 +229,14 @@ impl Copy<'_> {
     fn enter(&self, above: &Arc<Folder>, name: Vec<u8>, entry: Entry) -> Result<()> {
         let from = above.from.directory(&name)?;
         let (to, fresh) = open_or_make(&*above.to, &name, above.fresh)?;
+        if !fresh && above.revokes_acls {
+            acls::revoked(&*from, &*to)?.iter().try_for_each(|name| to.remove_xattr(name))?;
+        }
+        let revokes_acls = !fresh && !acls::suspend_default(&*from, &*to)?;
         above.open.fetch_add(1, Ordering::Relaxed);
         let (path, above) = (above.path_of(&name), Some(above.clone()));
-        let folder = Folder { from, to, entry: Some(entry), above, path, fresh, open: AtomicUsize::new(1) };
+        let folder =
+            Folder { from, to, entry: Some(entry), above, path, fresh, revokes_acls, open: AtomicUsize::new(1) };
         self.lock().directories.push(Arc::new(folder));
         self.changed.notify_one();
         Ok(())
@@ -293,7 +309,8 @@ impl Copy<'_> {
         let (folder, name) = (&single.folder, single.new_name.as_ref().unwrap_or(&single.name));
         let open = || {
             let there = if folder.fresh { None } else { folder.to.entry(name)? };
-            if let Some(there) = there.filter(|there| is_copy_of(there, &single.entry))
+            let usable = there.filter(|there| there.kind == Kind::File && !single.has_revoked_acl());
+            if let Some(there) = usable.filter(|there| is_copy_of(there, &single.entry))
                 && self.update_xattrs(&single, name, &there)?
             {
                 count(&self.counts.there, 1);
@@ -302,7 +319,9 @@ impl Copy<'_> {
             }
             // The earlier copy stays if the source can't be opened.
             let from = folder.from.open(&single.name)?;
-            clear(&*folder.to, name, there.filter(|there| !single.may_overwrite(there)).as_ref())?;
+            if !usable.is_some_and(|there| single.may_overwrite(&there)) {
+                clear(&*folder.to, name, there.as_ref())?;
+            }
             let to = folder.to.create(name)?;
             Ok(Some(Contents { from, to, is_sparse: single.entry.is_sparse }))
         };
@@ -406,14 +425,21 @@ impl Copy<'_> {
 }
 
 impl Single {
-    /// Whether what is `there` is written in place, rather than removed first.
+    /// Whether the earlier copy has an ACL that the source has lost, or can't be examined.
+    fn has_revoked_acl(&self) -> bool {
+        let Single { folder, name, .. } = self;
+        let revoked = || acls::revoked(&*folder.from.open(name)?, &*folder.to.open(name)?);
+        folder.revokes_acls && !revoked().is_ok_and(|names| names.is_empty())
+    }
+
+    /// Whether the file that is `there` is written in place, rather than removed first.
     fn may_overwrite(&self, there: &Entry) -> bool {
         // A set-id file would run the new contents with the old owner's rights.
         let is_set_id = there.mode & (libc::S_ISUID | libc::S_ISGID) != 0;
         // In a tree, its other names may stand for other files of the source by now.
         let is_shared = there.links > 1;
         let is_read_only = there.mode & libc::S_IWUSR == 0;
-        there.kind == Kind::File && !is_set_id && !(self.new_name.is_none() && (is_shared || is_read_only))
+        !is_set_id && !(self.new_name.is_none() && (is_shared || is_read_only))
     }
 
     /// The whole file, if it is still small, has no extended attributes, and its name is free in the destination.
@@ -436,19 +462,6 @@ impl Single {
 }
 
 impl Folder {
-    /// Keeps new entries from inheriting the default ACL that an earlier copy has brought. It is set again with the other attributes.
-    fn suspend_default_acl(&self) -> Result<()> {
-        let has_it = |of: &dyn Directory| of.xattrs().map(|all| all.iter().any(|(name, _)| name == DEFAULT_ACL));
-        if self.fresh || !has_it(&*self.from)? || !has_it(&*self.to)? {
-            return Ok(());
-        }
-        match self.to.remove_xattr(DEFAULT_ACL) {
-            // Setting it will be refused too, and counted then.
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
-            done => done,
-        }
-    }
-
     fn path_of(&self, name: &[u8]) -> Vec<u8> {
         if self.path.is_empty() { name.to_vec() } else { [&self.path, &b"/"[..], name].concat() }
     }

@@ -8,6 +8,7 @@
 //! Cost of a small file from an empty start: four calls to the source (entry, opening, attributes, data) and four to the
 //! destination (making, data, attributes, time). A container takes up to 32 of one directory together, in two commits.
 
+mod acls;
 mod contents;
 mod engine;
 mod hard_links;

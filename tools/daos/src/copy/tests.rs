@@ -164,6 +164,37 @@ fn a_copied_default_acl_is_not_inherited() {
     }
 }
 
+/// Aim: a repeated copy removes the ACLs that the source has lost, whether or not the contents have changed.
+#[test]
+fn revoked_acls_go() {
+    let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    fs::create_dir(from.path().join("directory")).unwrap();
+    ["same", "directory/changed"].into_iter().for_each(|name| fs::write(from.path().join(name), "old").unwrap());
+    let acls = [("same", "access"), ("directory/changed", "access"), ("directory", "access"), ("directory", "default")];
+    let acls = acls
+        .map(|(name, kind)| (name, File::open(from.path().join(name)).unwrap(), format!("system.posix_acl_{kind}")));
+    acls.iter().for_each(|(_, file, kind)| file.set_xattr(kind.as_bytes(), &acl(7)).unwrap());
+    copy(from.path(), to.path(), 2);
+    acls.iter().for_each(|(_, file, kind)| file.remove_xattr(kind.as_bytes()).unwrap());
+    fs::write(from.path().join("directory/changed"), "secret").unwrap();
+    copy(from.path(), to.path(), 2);
+    assert_eq!(listing(from.path()), listing(to.path()));
+    acls.iter().for_each(|(name, ..)| assert_eq!(sorted_xattrs(&to.path().join(name)), [], "{name}"));
+}
+
+/// Aim: what the entries have inherited from the destination's own default ACL stays.
+#[test]
+fn inherited_acls_stay() {
+    let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    fs::create_dir(from.path().join("directory")).unwrap();
+    fs::write(from.path().join("directory/file"), "shared").unwrap();
+    File::open(to.path()).unwrap().set_xattr(b"system.posix_acl_default", &acl(7)).unwrap();
+    for there in [0, 1] {
+        assert_eq!(number(&copy(from.path(), to.path(), 2).there), there);
+        assert_eq!(["directory", "directory/file"].map(|name| sorted_xattrs(&to.path().join(name)).len()), [2, 1]);
+    }
+}
+
 fn copy_with_default_acl(from: &Path, to: &Path) {
     File::open(from).unwrap().set_xattr(b"system.posix_acl_default", &acl(7)).unwrap();
     copy(from, to, 1);
