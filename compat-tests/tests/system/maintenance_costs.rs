@@ -115,7 +115,11 @@ fn a_repeated_copy_follows_its_source() {
 
     fs::remove_file(path("2")).and_then(|()| fs::create_dir(path("2"))).expect("a directory");
     let source = system.path("files").display().to_string();
+    std::os::unix::fs::symlink("loop", system.path("loop")).expect("a symlink");
+    let (looped, long) = (system.path("loop/x").display().to_string(), format!("daos://dev/work/{:256}", 1));
     for (arguments, code, words) in [
+        (["copy", "--src", &looped, "--dst", "daos://dev/work"], -2001, "; check the path"),
+        (["copy", "--src", &source, "--dst", &long], -1003, "more than 255 bytes"),
         (["copy", "--src", &source, "--dst", "daos://dev/work"], -2001, ": 2: the destination has something"),
         (["scan", "dev", "work", "-n", "/none"], -1005, "/none: no such directory"),
         (["scan", "dev", "work", "-n", "files"], -1003, "files: the path is relative"),

@@ -34,7 +34,12 @@ impl Tool {
             lines.push(line);
         };
         let found = check::check_with_progress(handle.as_ref(), &cont, &wanted, say, show);
-        let found = found.map_err(|error| failure(error, &cont))?;
+        let found = found.map_err(|error| match error {
+            Errno(libc::EBUSY) => Der::BUSY.err(format!(
+                "container {cont} is open elsewhere; unmount and close it, or end those handles with --flags evict"
+            )),
+            _ => failure(error, &cont),
+        })?;
         let _ = writeln!(text, "{found}");
         let json = json!({
             "entries": found.entries, "leaked": found.leaked, "miscounted": found.miscounted, "damaged": found.damaged,

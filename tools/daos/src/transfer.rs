@@ -12,6 +12,7 @@ use daos_cli::{Estimate, Meter, Outcome};
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
+use daos_dfs::layout::entry::NAME_MAX;
 use daos_dfs::uns;
 use daos_tool::copy::posix::PosixDirectory;
 use daos_tool::copy::tree::{Directory, Kind};
@@ -162,6 +163,9 @@ fn place(address: &Address, mounted: Option<&Mounted>) -> io::Result<Place> {
     match (address, mounted) {
         (Address::Container(_, _, path), Some(mounted)) => {
             let path = if path.is_empty() { b"/" } else { &path[..] };
+            if path.split(|byte| *byte == b'/').any(|name| name.len() > NAME_MAX) {
+                return Err(invalid(&format!("a name has more than {NAME_MAX} bytes; choose a shorter one")));
+            }
             let (directory, name) = mounted.fs.parent(path).map_err(files::failure)?;
             let tree = mounted.fs.dfs().cont_uuid.to_string();
             let directory = Open::directory(mounted.fs.clone(), directory);
@@ -300,14 +304,25 @@ impl Place {
 fn of_path(error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => Error::from(error).or_remedy("check the path"),
-        _ => error.into(),
+        _ => with_remedy(error),
     }
+}
+
+/// The general advice for these would send the user to the servers' disks.
+fn with_remedy(error: io::Error) -> Error {
+    let remedy = match error.raw_os_error() {
+        Some(libc::ELOOP | libc::ENAMETOOLONG | libc::ENOTDIR | libc::EISDIR) => "check the path",
+        Some(libc::EROFS | libc::EFBIG | libc::EMLINK) => "choose another destination",
+        Some(libc::EEXIST) => "let others who write to the destination finish, and copy again",
+        _ => return error.into(),
+    };
+    Error::from(error).or_remedy(remedy)
 }
 
 fn of_copy(error: io::Error) -> Error {
     match error.downcast::<Placed>() {
-        Ok(Placed { path, error }) => Error::from(error).at(path),
-        Err(error) => error.into(),
+        Ok(Placed { path, error }) => with_remedy(error).at(path),
+        Err(error) => with_remedy(error),
     }
 }
 
