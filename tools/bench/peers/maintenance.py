@@ -41,6 +41,7 @@ def cpu_seconds() -> float:
 
 
 def memory_mib() -> float:
+    """Without the memory tier, which is a mapped file."""
     lines = (line for status in of_processes("status") for line in status.splitlines())
     return sum(int(line.split()[1]) for line in lines if line.startswith(("RssAnon:", "RssShmem:"))) / 1024
 
@@ -181,7 +182,7 @@ def measure_large_files(figures: dict[str, float], directory: Path) -> None:
 
 
 def main(files: int, directory: Path) -> None:
-    # The peak then shows how much of the memory tier is used.
+    # The memory tier's file then takes only the disk space that is used.
     os.environ["DAOS_THIN_MEMORY"] = "1"
     start_engines(directory, SERVERS, on_ssd=True)
     run("dmg", "pool", "set-prop", "dev", "scrub:off")
