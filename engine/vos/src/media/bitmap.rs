@@ -3,7 +3,7 @@
 //! A line of 64 bytes holds the bits of 496 units, the rest of its last word is its checksum (`seal`). A line of zeros is
 //! sound too and all free, so that a new map need not be written.
 
-use super::bytes::{damaged, set_word, word};
+use super::bytes::{damaged, word};
 use super::checksum;
 use daos_common::Result;
 use std::ops::Range;
@@ -28,9 +28,10 @@ pub(crate) enum Said {
     Unknown,
 }
 
-fn open(line: &[u8]) -> Option<[u64; 8]> {
-    let mut words = std::array::from_fn(|index| word(line, index * 8));
-    (words == [0; 8] || checksum::open(&mut words, HOST)).then_some(words)
+#[inline]
+fn open(stored: [u64; 8]) -> Option<[u64; 8]> {
+    let mut words = stored;
+    (checksum::open(&mut words, HOST) || stored == [0; 8]).then_some(words)
 }
 
 /// Sets or clears `count` bits from `bit` on in one line; they must all be the opposite before.
@@ -38,20 +39,26 @@ fn open(line: &[u8]) -> Option<[u64; 8]> {
 /// # Errors
 /// `DF_INVAL`: a bit was not, or the line is damaged.
 pub(crate) fn flip(line: &mut [u8], bit: u64, count: u64, set: bool) -> Result<()> {
-    let mut words = open(line).ok_or_else(|| damaged("its space map has changed (seal)"))?;
-    let (mut bit, end) = (bit, bit + count);
-    while bit < end {
-        let here = (64 - bit % 64).min(end - bit);
-        let mask = (u64::MAX >> (64 - here)) << (bit % 64);
-        let word = &mut words[(bit / 64) as usize];
-        if (*word & mask) != if set { 0 } else { mask } {
-            return Err(damaged("its space map contradicts its trees"));
-        }
+    let line: &mut [[u8; 8]; 8] =
+        line.as_chunks_mut().0.first_chunk_mut().ok_or_else(|| damaged("a record overlaps its space map"))?;
+    let mut words = open(line.map(u64::from_le_bytes)).ok_or_else(|| damaged("its space map has changed (seal)"))?;
+    assert!(count > 0 && bit + count <= LINE_UNITS, "the bits are in the line");
+    let (last_bit, before) = (bit + count - 1, if set { 0 } else { u64::MAX });
+    let (mut mask, mut wrong) = (u64::MAX << (bit % 64), 0);
+    let mut toggle = |word: &mut u64, mask| {
+        wrong |= (*word ^ before) & mask;
         *word ^= mask;
-        bit += here;
+    };
+    for word in &mut words[(bit / 64) as usize..(last_bit / 64) as usize] {
+        toggle(word, mask);
+        mask = u64::MAX;
+    }
+    toggle(&mut words[(last_bit / 64) as usize], mask & u64::MAX >> (63 - last_bit % 64));
+    if wrong != 0 {
+        return Err(damaged("its space map contradicts its trees"));
     }
     checksum::close(&mut words, HOST);
-    words.iter().enumerate().for_each(|(index, value)| set_word(line, index * 8, *value));
+    *line = words.map(u64::to_le_bytes);
     Ok(())
 }
 
@@ -75,7 +82,7 @@ pub(crate) fn runs(map: &[u8], units: Range<u64>, mut show: impl FnMut(Range<u64
     for line in units.start / LINE_UNITS..units.end.div_ceil(LINE_UNITS) {
         let start = line * LINE_UNITS;
         let bytes = map.get((line * LINE_BYTES) as usize..).unwrap_or_default();
-        let Some(words) = open(bytes) else {
+        let Some(words) = open(std::array::from_fn(|index| word(bytes, index * 8))) else {
             add(start..start + LINE_UNITS, Said::Unknown);
             continue;
         };

@@ -608,7 +608,7 @@ fn encode(arena: &Arena, pending: &mut Pending) -> Result<()> {
             let words = || new[line.clone()].iter().zip(&old[line.clone()]);
             let Some(first) = words().position(|(new, old)| new != old) else { continue };
             let last = words().rposition(|(new, old)| new != old).unwrap_or(first);
-            body.push(block.off + (start + first) as u64 * 8, new[start + first..=start + last].as_flattened());
+            body.push_words(block.off + (start + first) as u64 * 8, &new[start + first..=start + last]);
         }
     }
     Ok(())

@@ -121,6 +121,14 @@ impl LogBody {
         self.bytes.resize(self.bytes.len().next_multiple_of(8), 0);
     }
 
+    /// Adds a change of whole words, which needs no padding.
+    #[inline]
+    pub(crate) fn push_words(&mut self, off: u64, words: &[[u8; 8]]) {
+        let bytes = words.as_flattened();
+        self.bytes.extend_from_slice([off, bytes.len() as u64].map(u64::to_le_bytes).as_flattened());
+        self.bytes.extend_from_slice(bytes);
+    }
+
     /// As it is stored.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.bytes
