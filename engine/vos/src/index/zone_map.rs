@@ -129,7 +129,8 @@ impl ZoneMap {
         if *keys as usize >= 2 * ZONE_KEYS {
             *keys = ZONE_KEYS as u32;
             // Damage beside a write doesn't fail it.
-            if let Ok(Some(Ok(middle))) = tree.iter_from(mem, start.bound()).map(|mut keys| keys.nth(ZONE_KEYS)) {
+            if let Ok(Some(Ok(middle))) = tree.iter_from(mem, start.bound()).map(|keys| keys.nth_unverified(ZONE_KEYS))
+            {
                 let border = Prefix::of(middle.key()).max(start.next());
                 self.split(at, border);
             }

@@ -330,6 +330,19 @@ pub(crate) struct Iter<'m, M, E, const L: usize = 4> {
     scan: Option<Scan<'m, M, L>>,
 }
 
+impl<M: Mem, E: Entry<L>, const L: usize> Iter<'_, M, E, L> {
+    /// As [`Iterator::nth`] of an ascending iterator, but reads and verifies only one of the skipped entries in each leaf.
+    pub(crate) fn nth_unverified(mut self, mut entries: usize) -> Option<Result<E>> {
+        loop {
+            entries -= self.scan.as_mut().map_or(0, |scan| scan.skip_in_leaf(entries));
+            match self.next()? {
+                Ok(_) if entries > 0 => entries -= 1,
+                found => return Some(found),
+            }
+        }
+    }
+}
+
 impl<M: Mem, E: Entry<L>, const L: usize> Iterator for Iter<'_, M, E, L> {
     type Item = Result<E>;
 

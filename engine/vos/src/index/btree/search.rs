@@ -290,6 +290,14 @@ impl<'m, M: Mem, const L: usize> Scan<'m, M, L> {
         Ok(Scan { direction: Side::Before, ..Self::ascending(mem, root, Bound::Excluded(*start))? })
     }
 
+    /// Passes up to so many entries of its leaf without reading them; how many.
+    pub(super) fn skip_in_leaf(&mut self, entries: usize) -> usize {
+        assert!(self.direction == Side::After, "only ascending scans skip");
+        let skipped = entries.min(self.leaf.count - self.pos);
+        self.pos += skipped;
+        skipped
+    }
+
     #[inline]
     pub(super) fn next(&mut self) -> Result<Option<[u64; L]>> {
         let ascends = self.direction == Side::After;
