@@ -83,6 +83,10 @@ fn key_tree_is_a_sorted_map() {
         let words = random_key(&mut rng);
         let floor = root.floor(mem, &Probe::exact(words)).unwrap().map(|entry| entry[0]);
         assert_eq!(floor, model.range(..=words).next_back().map(|(key, _)| key[0]));
+        for skipped in [0, found.len() / 3, found.len().saturating_sub(1), found.len()] {
+            let entry = root.iter(mem).unwrap().nth_unverified(skipped).map(Result::unwrap);
+            assert_eq!(entry.as_ref(), found.get(skipped));
+        }
         assert!(root.iter(mem).unwrap().map(Result::unwrap).eq(found));
         let backwards = Vec::from_iter(root.iter_down_from(mem, &Probe::LAST).unwrap().map(|entry| entry.unwrap()[0]));
         assert!(backwards.iter().rev().eq(model.keys().map(|key| &key[0])));
