@@ -95,6 +95,15 @@ fn failing_disks() {
     }
 }
 
+/// Aim: an append at an outdated end isn't committed when its leader restarts, and the parity shard that would refuse it is lost.
+#[test]
+fn an_unchecked_append_is_not_committed() {
+    // SAFETY: each test has a process of its own, and no thread of it reads the environment yet.
+    unsafe { std::env::set_var("DAOS_MD_CAP", "16") };
+    let outcome = daos_sim::disk_faults::tell_alone(436, None).expect("a world");
+    assert!(outcome.violations.is_empty(), "{outcome:?}");
+}
+
 /// Aim: faults of the services cost no operation, and no rank that they needn't.
 #[test]
 fn failing_services() {

@@ -49,6 +49,8 @@ pub struct Circumstances<'a> {
     pub waits: bool,
     /// It is a column update, so bystanders speak for its group too.
     pub is_column_update: bool,
+    /// It has conditions that only the participants can check. A leader that has prepared could commit without them, once they are lost.
+    pub has_unchecked_conditions: bool,
     /// The leader's store has a WAL. Without one there is no flush to save.
     pub has_wal: bool,
     /// All participants are known to have parallel and deferred commits.
@@ -80,7 +82,8 @@ impl Protocol {
         // What was punched is seldom asked for soon. Other transactions would often meet the locks of the one before, and have to ask.
         let defers = given.waits || given.writes.iter().all(|write| matches!(write, TxWrite::Punch { .. }));
         let telling = if defers { Telling::Deferred } else { Telling::AtOnce };
-        if given.has_wal && given.is_redundant() { Protocol::Parallel(telling) } else { Protocol::TwoPhase(telling) }
+        let is_parallel = given.has_wal && given.is_redundant() && !given.has_unchecked_conditions;
+        if is_parallel { Protocol::Parallel(telling) } else { Protocol::TwoPhase(telling) }
     }
 
     /// Whether the leader prepares its own part.
@@ -258,6 +261,7 @@ mod tests {
             writes,
             waits: true,
             is_column_update: false,
+            has_unchecked_conditions: false,
             has_wal: true,
             are_peers_current: true,
         };
@@ -265,6 +269,7 @@ mod tests {
         check(best, Protocol::Parallel(Telling::Deferred));
         check(Circumstances { waits: false, ..best }, Protocol::Parallel(Telling::AtOnce));
         check(Circumstances { has_wal: false, ..best }, Protocol::TwoPhase(Telling::Deferred));
+        check(Circumstances { has_unchecked_conditions: true, ..best }, Protocol::TwoPhase(Telling::Deferred));
         check(Circumstances { are_peers_current: false, ..best }, Protocol::TwoPhase(Telling::AtOnce));
         check(Circumstances { places: &places[..1], ..best }, Protocol::OnePhase);
         let two = Circumstances { places: &places[..2], ..best };

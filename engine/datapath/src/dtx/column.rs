@@ -88,6 +88,11 @@ impl ColumnUpdate {
         })
     }
 
+    /// Whether it has conditions, which the parity shards check.
+    pub(super) fn has_conditions(&self) -> bool {
+        self.flags & LAYOUT_CONDITIONS != 0
+    }
+
     /// The encoded parts of the parity shards, with the parity of what changes. The records are locked.
     ///
     /// # Errors

@@ -71,6 +71,7 @@ impl Commit {
             writes: &[TxWrite::Elsewhere],
             waits: self.waits(),
             is_column_update: false,
+            has_unchecked_conditions: false,
             has_wal: self.has_wal,
             are_peers_current: true,
         })

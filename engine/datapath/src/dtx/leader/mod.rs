@@ -151,7 +151,7 @@ async fn run(
     // Again: a registration may have lapsed during the waits.
     files.require_registered(files.unregistered_of(&session.grant, own)?)?;
 
-    let mut progress = Progress::new(parts.protocol(target, store, own));
+    let mut progress = Progress::new(parts.protocol(target, store, own, column.as_deref()));
     let answer = match progress.protocol() {
         Protocol::OnePhase => {
             let reply =

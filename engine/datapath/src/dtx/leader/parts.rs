@@ -1,6 +1,7 @@
 //! The parts of a transaction, as its leader has received them.
 
 use super::vote::PARALLEL_SINCE;
+use crate::dtx::column::ColumnUpdate;
 use crate::storage::store::Store;
 use crate::xstream::state::Target;
 use daos_dtx::leader::{Circumstances, Protocol};
@@ -21,12 +22,19 @@ pub(super) struct Parts<'a> {
 
 impl Parts<'_> {
     /// How they are to be committed.
-    pub(super) fn protocol(&self, target: &Target, store: &Store, own: &TxPart) -> Protocol {
+    pub(super) fn protocol(
+        &self,
+        target: &Target,
+        store: &Store,
+        own: &TxPart,
+        column: Option<&ColumnUpdate>,
+    ) -> Protocol {
         Protocol::choose(&Circumstances {
             places: &self.request.parts,
             writes: &own.writes,
             waits: self.request.header.waits,
             is_column_update: self.column.is_some(),
+            has_unchecked_conditions: column.is_some_and(ColumnUpdate::has_conditions),
             has_wal: store.kept.is_some(),
             are_peers_current: self.other_targets().all(|to| target.peers.knows_to_speak(to, PARALLEL_SINCE)),
         })
