@@ -35,17 +35,27 @@ pub async fn run(store: &DaosStore) {
 
     let large = Path::from("large");
     store.put(&large, vec![0; LARGE_BYTES].into()).await.expect("put");
+    // On a busy host the writer may end during the first read.
+    for attempt in 1.. {
+        if versions_read_beside_writer(store, &large).await > 1 {
+            break;
+        }
+        assert!(attempt < 10, "the reader never meets a second version");
+    }
+    in_pieces(store).await;
+}
+
+async fn versions_read_beside_writer(store: &DaosStore, large: &Path) -> usize {
     let mut writer = again(&["replace", "8"]);
     let mut versions = std::collections::BTreeSet::new();
     while writer.try_wait().expect("it is ours").is_none() {
-        let found = contents(store, &large).await;
+        let found = contents(store, large).await;
         assert_eq!(found.len(), LARGE_BYTES);
         assert!(found.iter().all(|byte| *byte == found[0]), "parts of several versions");
         versions.insert(found[0]);
     }
     end(vec![writer]);
-    assert!(versions.len() > 1, "only {versions:?} were read");
-    in_pieces(store).await;
+    versions.len()
 }
 
 /// Aim: what is written, copied and read in pieces comes back in order, wherever its buffers end.
