@@ -35,6 +35,7 @@
 //! of their epochs; the leader answers then, and its decision is flushed later. A leader that restarts with such a part asks the
 //! participants and comes to the same outcome. An abort is durable at the leader before anybody hears of it. If a participant
 //! is lost as well, its vote is missing, so all that are left may commit at an earlier epoch than the client was told.
+//! A column update with layout conditions is never parallel: only its parity shards check them, and resync may do without those.
 //!
 //! **Deferred commit.** The commit of a plain update travels with the leader's next prepare to each participant, or in a batch some
 //! milliseconds later ([`TxCommittedRequest`]). A request that meets its locks before that makes the participant ask at once. An update

@@ -38,7 +38,8 @@ pub(crate) fn advance(target: &Target, shard: &PoolShard) -> Result<()> {
         store.vos.track_since(stamp)?;
     }
     store.vos.remember_epoch(stamp)?;
-    // Prepared transactions are not known before the shard serves. What a rollback has yet to change gets the time of its beginning.
+    // Prepared transactions are not known before the shard serves.
+    // A rollback stamps all its changes with the epoch of its start, so a later watermark would hide those that are still to come.
     let can_vouch = shard.store().is_ok() && !shard.is_rolling_back();
     let whole_until = if can_vouch { shard.oldest_transaction().unwrap_or(now).min(now).saturating_sub(1) } else { 0 };
     shard.availability.stamp.set(Some(Stamp {
