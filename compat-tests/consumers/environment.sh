@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # environment.sh pydaos|s3|pjdfstest...: downloads what a consumer's tests need from PyPI or crates.io, once, into the consumers' cache.
+# environment.sh --python DIRECTORY PACKAGE...: a Python environment with these packages there; prints its path.
 . "$(dirname "$0")/../../scripts/strict.sh"
 cache=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}
 mkdir -p "$cache"
@@ -17,6 +18,11 @@ python_with() { # python_with DIRECTORY PACKAGE...
     echo "$*" >"$venv/.packages"
 }
 
+if [ "${1:-}" = --python ]; then
+    python_with "${@:2}" >&2
+    echo "$cache/$2"
+    exit
+fi
 for name; do
     case $name in
     pydaos) python_with pydaos-python setuptools wheel pytest numpy fsspec pandas pyarrow zarr dask ;;
