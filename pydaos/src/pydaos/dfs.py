@@ -251,14 +251,17 @@ class Dfs:
             self.makedirs(os.path.dirname(path))
             return self.open(path, flags | os.O_CREAT, mode)
 
-    def read_many(self, parts):
-        """Reads (path, offset, writable buffer) for all parts at once; the bytes read of each, in order."""
+    def read_many(self, parts, opener=None):
+        """Reads (path, offset, writable buffer) for all parts at once; the bytes read of each, in order.
+
+        opener(path) gives each file, in place of open().
+        """
         with contextlib.ExitStack() as stack:
             files = {}
             jobs = []
             for path, offset, buffer in parts:
                 if path not in files:
-                    files[path] = stack.enter_context(self.open(path))
+                    files[path] = stack.enter_context((opener or self.open)(path))
                 jobs.append(_Read(files[path], offset, buffer))
             flight.run(jobs, lambda job, _, event: job.start(event), lambda job, _, code: job.finish(code), dfs)
             return [job.size.value for job in jobs]
@@ -321,13 +324,13 @@ class DfsFile(io.RawIOBase):
     node = None
     _is_buffered = _write_failed = False
 
-    def __init__(self, mount, path, flags, mode, oclass, chunk_size):
+    def __init__(self, mount, path, flags, mode, oclass, chunk_size, node=None):
         super().__init__()
         self.dfs = mount
         self.name = path
         self._flags = flags
         self._place = 0
-        self.node = self._open(path, flags & ~os.O_APPEND, mode, oclass, chunk_size)
+        self.node = node or self._open(path, flags & ~os.O_APPEND, mode, oclass, chunk_size)
         self._connection = mount._connection.acquire()
         if flags & os.O_APPEND:
             self._place = self.size()

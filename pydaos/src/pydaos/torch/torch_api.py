@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from ..classes import class_number
 from ..dfs import Dfs, DfsFile
+from ..directories import Directories
 from ..staging import is_staged
 from ..streams import Writer
 
@@ -39,17 +40,26 @@ def transform_fn_default(data):
 class _Samples:
     """The files under a directory: `objects` has (path, size) of each. Symbolic links are followed.
 
-    readdir_batch_size and dir_cache_size are taken for compatibility, without effect. Forked workers go on with the
-    connection, others make their own.
+    Each process keeps up to dir_cache_size directories open (see `directories`); with 0 it resolves every path.
+    readdir_batch_size is taken for compatibility, without effect. Workers make their own connections.
     """
 
-    def _scan(self, pool, cont, path, transform_fn, workers):
+    #: None in a pickle of an earlier pydaos.
+    _directories = None
+    #: Samples that were read since the last pass ended.
+    _progress = 0
+
+    def _scan(self, pool, cont, path, transform_fn, workers, dir_cache_size):
         path = os.sep if path is None else path
         if not path.startswith(os.sep):
             raise ValueError(f"a path from the root of the container is needed, not {path!r}")
         if workers < 1:
             raise ValueError("at least one worker is needed to list the samples")
+        dir_cache_size = DIR_CACHE_SIZE if dir_cache_size is None else dir_cache_size
+        if dir_cache_size < 0:
+            raise ValueError(f"dir_cache_size cannot be negative: {dir_cache_size}; 0 keeps no directory open")
         self._dfs = Dfs(pool, cont, os.O_RDONLY)
+        self._directories = Directories(self._dfs, dir_cache_size)
         self._transform_fn = transform_fn
         self.objects = []
         directories = [path]
@@ -88,13 +98,22 @@ class _Samples:
             if self._dfs.oid(above) == target:
                 raise OSError(errno.ELOOP, "the link leads to a directory above it, so the data set is endless", link)
 
+    def _begin_pass(self):
+        self._progress = 0
+        if self._directories:
+            self._directories.clear()
+
     def _read(self, items):
+        if self._progress >= len(self.objects):
+            self._begin_pass()
+        self._progress += len(items)
+        opener = (self._directories or self._dfs).open
         # The extra byte tells whether a file has grown since it was listed.
         buffers = [bytearray(size + 1) for _, size in items]
-        sizes = self._dfs.read_many([(path, 0, buffer) for (path, _), buffer in zip(items, buffers)])
+        sizes = self._dfs.read_many([(path, 0, buffer) for (path, _), buffer in zip(items, buffers)], opener)
         for index, ((path, size), got) in enumerate(zip(items, sizes)):
             if got > size:
-                with self._dfs.open(path) as file:
+                with opener(path) as file:
                     buffers[index] = bytearray(file.read())
             else:
                 del buffers[index][got:]
@@ -105,7 +124,7 @@ class _Samples:
 
     def close(self):
         """Gives the connection back."""
-        self._dfs = self.objects = None
+        self._dfs = self._directories = self.objects = None
 
     def __enter__(self):
         return self
@@ -128,7 +147,7 @@ class Dataset(_Samples, TorchDataset):
         readdir_workers=PARALLEL_SCAN_WORKERS,
     ):
         super().__init__()
-        self._scan(pool, cont, path, transform_fn, readdir_workers)
+        self._scan(pool, cont, path, transform_fn, readdir_workers, dir_cache_size)
 
     def __len__(self):
         return len(self.objects)
@@ -159,9 +178,10 @@ class IterableDataset(_Samples, TorchIterableDataset):
         if batch_size < 1:
             raise ValueError(f"batch_size must be at least 1, not {batch_size}")
         self._batch_size = batch_size
-        self._scan(pool, cont, path, transform_fn, readdir_workers)
+        self._scan(pool, cont, path, transform_fn, readdir_workers, dir_cache_size)
 
     def __iter__(self):
+        self._begin_pass()
         worker = get_worker_info()
         share = self.objects if worker is None else self.objects[worker.id :: worker.num_workers]
         for start in range(0, len(share), self._batch_size):
