@@ -26,6 +26,10 @@ _OPEN_RO, _OPEN_RW, _OPEN_EXCLUSIVE = 1, 2, 4  # DAOS_COO_
 _PROP_LAYOUT_TYPE, _PROP_ROOTS, _LAYOUT_PYTHON = 0x1002, 0x1011, 3
 _TYPE_SHIFT, _TYPE_DICTIONARY, _TYPE_ARRAY = 56, 8, 11  # DAOS_OT_KV_HASHED, DAOS_OT_ARRAY
 _DICTIONARY, _ARRAY = 0, 1
+#: Not upstream's: format 1 of `chunks.records`. Its object is of type DAOS_OT_MULTI_HASHED.
+CHUNK_CACHE, _TYPE_CHUNK_CACHE = 0x4301, 0
+_TYPES = {_DICTIONARY: _TYPE_DICTIONARY, _ARRAY: _TYPE_ARRAY, CHUNK_CACHE: _TYPE_CHUNK_CACHE}
+_ALL_TARGETS = 512  # DAOS_OCH_SHD_MAX
 #: Object numbers that one allocation is good for, and those of the first one that are the layout's own.
 _NUMBERS, _RESERVED = 1 << 32, 100
 
@@ -114,6 +118,8 @@ class DCont:
     def get(self, name):
         """The dictionary or array of that name. Raises DObjNotFound."""
         entry = self._entry(name)
+        if entry.kind == CHUNK_CACHE:
+            raise PyDError(f"{name} is a cache of LMCache; use it through pydaos.lmcache, or destroy() it", -Der.INVAL)
         kind = DArray if entry.kind == _ARRAY else DDict
         return kind(name, self._opened.coh, entry.oid.hi, entry.oid.lo, self)
 
@@ -144,7 +150,7 @@ class DCont:
         """The identifier of an object that the block fills. The name comes last: nobody finds one that is half made."""
         if name in self:
             raise PyDError(f"failed to create {name}: it exists already; get() it, or choose another name", -Der.EXIST)
-        oid = self._new_oid(_TYPE_ARRAY if kind == _ARRAY else _TYPE_DICTIONARY, cid)
+        oid = self._new_oid(_TYPES[kind], cid)
         try:
             yield oid
             self._link(name, oid, kind)
@@ -155,17 +161,22 @@ class DCont:
                     self._punch(oid)
             raise
 
-    def _punch(self, oid: DaosObjId) -> None:
+    def _punch(self, oid: DaosObjId) -> int:
         handle = DaosHandle()
-        if daos.daos_obj_open(self._opened.coh, oid, OPEN_READ_WRITE, ctypes.byref(handle), None) == 0:
-            daos.daos_obj_punch(handle.cookie, 0, 0, None)
+        code = daos.daos_obj_open(self._opened.coh, oid, OPEN_READ_WRITE, ctypes.byref(handle), None)
+        if code == 0:
+            code = daos.daos_obj_punch(handle.cookie, 0, 0, None)
             daos.daos_obj_close(handle.cookie, None)
+        return code
 
     def destroy(self, name):
         """Destroys an object. Other processes that have it open must not use it any more."""
-        doomed = self.get(name)
+        entry = self._entry(name)
+        doomed = None if entry.kind == CHUNK_CACHE else self.get(name)
         code = daos.daos_kv_remove(self._root.oh, 0, KEY_REMOVE, _key_bytes(name), None)
         check(code, f"failed to remove {name}")
+        if doomed is None:
+            return check(self._punch(entry.oid), f"failed to destroy {name}")
         if isinstance(doomed, DArray):
             doomed.destroy()
         else:
@@ -197,7 +208,8 @@ class DCont:
             self._numbers = (library.forks, numbers)
             number = next(numbers)
         oid = DaosObjId(*number)
-        code = daos.daos_obj_generate_oid2(self._opened.coh, ctypes.byref(oid), kind, class_number(cid), 0, 0)
+        hints = _ALL_TARGETS if kind == _TYPE_CHUNK_CACHE else 0
+        code = daos.daos_obj_generate_oid2(self._opened.coh, ctypes.byref(oid), kind, class_number(cid), hints, 0)
         check(code, f"failed to make an object identifier of class {cid}")
         return oid
 
