@@ -4,7 +4,8 @@
 #   VOS_KEYS=10000000   dkeys in the store of part `store`: 4.5 GiB and a minute more
 #   SCALE=10            size of part `scale` in percent
 #   UPSTREAM=PREFIX     an installation of upstream, for the parts `disk`, `memory` and `redundant`
-# Those, `mounts` and `maintenance` run only if they are named: they need root, and `mounts` installs CephFS and MooseFS (peers/compare.py).
+# Those, `mounts`, `kvcache` and `maintenance` run only if they are named: they need root, `mounts` installs CephFS and MooseFS, and
+# `kvcache` LMCache (peers/compare.py).
 # What a part needs beside the system is installed (Redis, RocksDB) or built (fio with its dfs engine, once).
 . "$(dirname "$0")/../../scripts/strict.sh"
 tree=$(realpath "$(dirname "$0")/../..")
@@ -26,7 +27,7 @@ ssd=() one=() two=() tier=() six=() three=() alone=() peers=()
 for part in "$@"; do
     case $part in
     durable) ssd+=("$part") ;;
-    disk | memory | redundant | mounts | maintenance) peers+=("$part") ;;
+    disk | memory | redundant | mounts | kvcache | maintenance) peers+=("$part") ;;
     engine) two+=("$part") ;;
     fairness) tier+=("$part") ;;
     redundancy) six+=("$part") ;;
@@ -36,6 +37,10 @@ for part in "$@"; do
     esac
     case $part in
     kv) scripts/install.sh redis-server ;;
+    kvcache)
+        compat-tests/consumers/environment.sh ai
+        export LMCACHE_PYTHON=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/ai-python/bin/python
+        ;;
     start)
         # A program of users': this one would load more libraries.
         export START_CLIENT=$tree/target/bench/start_client

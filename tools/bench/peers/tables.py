@@ -10,7 +10,7 @@ from typing import NamedTuple
 TOP = Path(__file__).resolve().parents[3]
 RESULTS = TOP / "target/bench"
 HEADINGS = {"daos": "here", "write-back": "with write-back", "cephfs": "CephFS", "moosefs": "MooseFS", "fio": "fio", "upstream": "upstream"}
-HEADINGS |= {"100000": "100,000 files", "1000000": "1,000,000 files"}
+HEADINGS |= {"100000": "100,000 files", "1000000": "1,000,000 files", "fs": "`fs`", "fs_native": "`fs_native`"}
 
 #: By system and row.
 Round = dict[str, dict[str, float]]
@@ -31,6 +31,7 @@ PARTS = {
     "disk": Part(["daos"], ["upstream", "fio"], ["upstream", "fio"], has_times=False),
     "memory": Part(["daos"], ["upstream"], ["upstream"], has_times=False),
     "redundant": Part(["daos"], ["upstream"], ["upstream"], has_times=False),
+    "kvcache": Part(["daos"], ["fs", "fs_native"], ["fs", "fs_native"], has_times=False),
     "maintenance": Part(["100000", "1000000"], [], [], has_times=True, rounds=1),
 }
 
