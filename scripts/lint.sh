@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # lint.sh STAGE: the linters of the languages beside Rust, on all files that lint-exempt.txt doesn't list: ruff for Python, mypy for
-# Python that is no test, go vet (against the headers and libraries in STAGE), shellcheck.
+# Python that is no test, gofmt and go vet (against the headers and libraries in STAGE), shellcheck. Generated files must be up to date.
 . "$(dirname "$0")/strict.sh"
 stage=$(realpath "$1")
 cd "$(dirname "$0")/.."
@@ -38,6 +38,12 @@ if [ ${#shell[@]} -gt 0 ]; then
 fi
 for package in "${go_packages[@]}"; do
     scripts/install.sh golang-go
-    (cd "$package" && PKG_CONFIG_PATH=$stage/lib/pkgconfig LD_LIBRARY_PATH=$stage/lib go vet .)
+    unformatted=$(gofmt -l "$package")
+    [ -z "$unformatted" ] || fail "not as gofmt writes them: $unformatted"
+    # The management client has dependencies.
+    [[ $package == */control/* ]] && go=$PWD/bindings/control/go.sh || go=go
+    (cd "$package" && PKG_CONFIG_PATH=$stage/lib/pkgconfig LD_LIBRARY_PATH=$stage/lib "$go" vet .)
 done
+scripts/install.sh protobuf-compiler
+bindings/control/generate.py --check
 echo "lint: ${#python[@]} Python files (${#python_source[@]} typed), ${#shell[@]} shell scripts, ${#go_packages[@]} Go packages"

@@ -9,10 +9,12 @@ nextest=0.9.143
 scripts/preflight.sh "$goal" || exit
 packages=(build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev libpmem-dev libisal-dev liburing-dev dpkg-dev
     zlib1g-dev libaio-dev libnuma-dev flex bison autoconf automake libtool curl ca-certificates xz-utils)
+# For bindings/control.
+control=(protobuf-compiler golang-google-grpc-dev golang-google-protobuf-dev golang-gopkg-yaml.v3-dev)
 case $goal in
-lint) packages+=(git python3-venv shellcheck golang-go) ;;
+lint) packages+=(git python3-venv shellcheck golang-go "${control[@]}") ;;
 test) packages+=(git python3-venv golang-go libfabric-bin iproute2 openssl valgrind fuse3 procps e2fsprogs mount acl fio sqlite3
-    rclone s3cmd s3fs libnss-wrapper python3-numpy) ;;
+    rclone s3cmd s3fs libnss-wrapper python3-numpy "${control[@]}") ;;
 esac
 scripts/install.sh "${packages[@]}" || exit
 
