@@ -78,7 +78,7 @@ Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
 %in_place_of daos-admin
 
 %description admin
-The command dmg manages a DAOS system from any host: storage, ranks, pools.
+The command dmg manages a DAOS system from any host: storage, ranks, pools. The .proto files describe the same for programs.
 
 %package devel
 Summary:        DAOS object storage: development
@@ -240,6 +240,7 @@ systemd-sysusers daos-s3.conf
 %{_datadir}/daos/grafana.json
 %{_datadir}/daos/csi.yaml
 %{_datadir}/daos/kubernetes.yaml
+%{_datadir}/daos/proto/
 %{_datadir}/bash-completion/completions/dmg
 %{_datadir}/fish/vendor_completions.d/dmg.fish
 %{_datadir}/zsh/vendor-completions/_dmg

@@ -4,6 +4,7 @@
 #                       (those built)
 #   PREFIX/lib          the libraries, under their file names and sonames; daos/API_VERSION, daos/VERSION, daos/hdf5/libdaos_hdf5.so
 #   PREFIX/lib64 (a link to lib), PREFIX/lib/pkgconfig, PREFIX/include
+#   PREFIX/share/daos/proto  the .proto files of the management API
 # LIBDIR names another folder than lib, AS the place that PREFIX is installed as, where that is another.
 # PROFILE is the folder of cargo's output: debug, demo, release or dist. Files are replaced, not written over: a running program keeps what
 # it has open.
@@ -79,6 +80,14 @@ echo $upstream_version > "$prefix/$lib/daos/VERSION"
 done
 (cd "$top/include" && find . -name '*.h') | while read -r header; do
     put 644 "$top/include/$header" "$prefix/include/$header"
+done
+
+# The services mgmt and ctl, and what they import. The others are between daemons.
+for package in mgmt ctl chk shared; do
+    mkdir -p "$prefix/share/daos/proto/$package"
+    for file in "$top/proto/proto/$package"/*.proto; do
+        put 644 "$file" "$prefix/share/daos/proto/$package/${file##*/}"
+    done
 done
 
 # Relative to the file, so that the prefix can be moved.
