@@ -22,4 +22,5 @@ export PYTHONPATH=$work/python:$here/../launcher:$here/../../pydaos/tests PYTHON
 export DO_NOT_TRACK=1 HF_HUB_OFFLINE=1 HF_HOME=$work/huggingface GLOO_SOCKET_IFNAME=lo HOME=$work
 cd "$here/ai"
 timeout 1800 daos_server dev --engines 3 --targets 1 --size 256M --data-size 0 -- \
-    python3 -m pytest -q -rsfE -p no:cacheprovider -o faulthandler_timeout=600 --durations=3 --basetemp "$work/tests" "$@"
+    python3 -m pytest -q -rsfE --disable-warnings -p no:cacheprovider -o faulthandler_timeout=600 --durations=3 \
+    --basetemp "$work/tests" "$@"

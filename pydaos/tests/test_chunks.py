@@ -95,7 +95,9 @@ def opener(pool, python_container, name, monkeypatch):
     yield open_cache
     for cache in opened:
         cache.close()
-    wait_for(lambda: not any(thread.name.startswith(("pydaos-cache", "pydaos-transfer")) for thread in threading.enumerate()))
+    wait_for(
+        lambda: not any(thread.name.startswith(("pydaos-cache", "pydaos-transfer")) for thread in threading.enumerate())
+    )
 
 
 @pytest.mark.parametrize("size", [1, SIZE, (17 << 20) + 1])

@@ -7,15 +7,20 @@ import subprocess
 import sys
 import uuid
 
-import client
 import pytest
 import torch
-from client import PLUGIN, SHARED, SIZE, Client, content, key
 from engines import engines, stopped
 from launcher import LIMIT_S, run, wait_for
-from lmcache.v1.distributed.api import GroupedObjectKeys, MemoryLayoutDesc, PrefetchTaskSpec
+from lmcache.v1.distributed.api import (
+    GroupedObjectKeys,
+    MemoryLayoutDesc,
+    PrefetchTaskSpec,
+)
 from lmcache.v1.distributed.config import parse_args
 from lmcache.v1.distributed.storage_manager import StorageManager, l1_owners_of
+
+import client
+from client import PLUGIN, SHARED, SIZE, Client, content, key
 
 LAYOUT = MemoryLayoutDesc([torch.Size([SIZE // 2])], [torch.bfloat16])
 NUMBERS = list(range(24))

@@ -1,8 +1,8 @@
 """DAOS for Python.
 
 `DCont` opens a container of dictionaries (`DDict`) and numpy arrays (`DArray`). `pydaos.fs` is a file system for
-fsspec, `pydaos.raw` the C API in classes, `pydaos.torch` data sets and checkpoints for PyTorch. `dev()` starts
-a system.
+fsspec, `pydaos.raw` the C API in classes, `pydaos.torch` data sets and checkpoints for PyTorch, `pydaos.lmcache`
+a back end for LMCache. `dev()` starts a system.
 """
 
 from .array import DArray

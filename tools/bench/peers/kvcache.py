@@ -11,14 +11,29 @@ import sys
 from pathlib import Path
 
 from clients import Clients
-from systems import run
+from systems import run, wait_until
 from tables import TOP
 
 CHUNK_MIB = [1, 16]
+#: More than a round stores.
+USED_MIB = 1536
+
+
+def free_bytes() -> int:
+    return json.loads(subprocess.check_output(["daos", "--json", "pool", "query", "dev"]))["response"]["tier_stats"][0]["free"]
+
+
+def use_memory_once(clients: Clients) -> None:
+    """As in a cache that is in service. The engine's first write to a page costs several times a transfer, for every adapter."""
+    before = free_bytes()
+    run("daos", "container", "create", "dev", "scratch", "--type=POSIX")
+    run(clients.directory / "transfers", "dev", "scratch", "write", *map(str, [1 << 20, 8, USED_MIB << 20, 1]))
+    run("daos", "container", "destroy", "dev", "scratch")
+    wait_until("the space is free", lambda: free_bytes() > 0.99 * before)
 
 
 def main(system: str, directory: Path) -> None:
-    Clients(system, directory, 1, on_ssd=False)
+    use_memory_once(Clients(system, directory, 1, on_ssd=False))
     run("daos", "container", "create", "dev", "kv", "--type=PYTHON")
     point = directory / "mount"
     point.mkdir()

@@ -11,7 +11,10 @@ from collections.abc import Callable
 from typing import Any
 
 import torch
-from lmcache.cli.commands.bench.l2_adapter_bench.data import make_memory_objects, make_object_keys
+from lmcache.cli.commands.bench.l2_adapter_bench.data import (
+    make_memory_objects,
+    make_object_keys,
+)
 from lmcache.v1.distributed.l2_adapters import create_l2_adapter
 from lmcache.v1.distributed.l2_adapters.config import parse_args_to_l2_adapters_config
 from lmcache.v1.platform import consume_fd

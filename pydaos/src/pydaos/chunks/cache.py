@@ -95,7 +95,7 @@ class _Window:
 
     async def run(self, size: int, transfer: Callable[[], Awaitable[T]]) -> T:
         async with self._turn:
-            while len(self._sizes) >= 2 and (sum(self._sizes) + size > WINDOW_BYTES or len(self._sizes) >= REQUESTS_DEPTH):
+            while not self._admits(size):
                 self._released.clear()
                 await self._released.wait()
             self._sizes.append(size)
@@ -104,6 +104,9 @@ class _Window:
         finally:
             self._sizes.remove(size)
             self._released.set()
+
+    def _admits(self, size: int) -> bool:
+        return len(self._sizes) < 2 or (len(self._sizes) < REQUESTS_DEPTH and sum(self._sizes) + size <= WINDOW_BYTES)
 
     @staticmethod
     async def on(lane: Lane) -> _Window:
@@ -236,8 +239,9 @@ class ChunkCache:
 
     async def _load_one(self, lane: Lane, key: bytes, memory: Memory) -> bool:
         staging = lane.staging(memory.size)
+        data = Value(DATA, staging.address, memory.size, staging)
         try:
-            (size,) = await self._records(lane).fetch(chunk_dkey(key), [Value(DATA, staging.address, memory.size, staging)])
+            (size,) = await self._records(lane).fetch(chunk_dkey(key), [data])
         except PyDError as error:
             if error.error.err != -Der.REC2BIG:
                 raise

@@ -46,7 +46,7 @@ class _Queue(selectors.DefaultSelector):  # type: ignore[misc, valid-type]
         #: By the event's address: the event, the future of its code, and what the operation works on.
         self.in_flight: dict[int, tuple[DaosEvent, asyncio.Future[int], object]] = {}
         self._idle: list[DaosEvent] = []
-        self._ended = (ctypes.c_void_p * _POLLED_MAX)()
+        self._ended: Any = (ctypes.c_void_p * _POLLED_MAX)()
 
     def launch(self, function: Callable[..., int], arguments: tuple, future: asyncio.Future[int], held: object) -> None:
         if len(self.in_flight) >= OPERATIONS_MAX:

@@ -14,7 +14,9 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import random
 import struct
+import time
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Iterable
 from typing import NamedTuple, TypeVar
@@ -46,6 +48,11 @@ BATCH_CHUNKS = 64
 EXAMINED_MAX = 256
 #: Second chances that one batch grants, however many chunks are in use.
 SPARED_MAX = 1024
+#: After a conflict a writer pauses for up to so many times what its attempt took.
+BACKOFF_ATTEMPTS = 4
+BACKOFF_MAX_S = 0.25
+#: Servers seed the module's generator, and all alike.
+_DICE = random.SystemRandom()
 _HEAD = struct.Struct("<QQQ")
 
 
@@ -84,6 +91,7 @@ class _Plan:
         self._chances = chances
         #: Whether all that is wanted is stored or reserved once it commits.
         self.fits = True
+        self.head = Head(0, 0, 0)
         self.stored: set[bytes] = set()
         self.evicted: list[Chunk] = []
         self.spared: list[Chunk] = []
@@ -146,8 +154,10 @@ class _Plan:
     async def _write(self, first_before: int) -> None:
         records, (first, end, used_bytes) = self._records, self.head
         passed_pages = range(first_before - first_before % PAGE_ENTRIES, first - PAGE_ENTRIES + 1, PAGE_ENTRIES)
-        punched = [*map(chunk_dkey, [*self._replaced, *(key for key, _ in self.evicted)]), *map(page_dkey, passed_pages)]
-        await together([*map(records.punch, punched), *(records.punch_akey(chunk_dkey(key), USED) for key, _ in self.spared)])
+        gone = self._replaced + [key for key, _ in self.evicted]
+        # Before the updates: a replaced chunk is punched and reserved again.
+        await together(map(records.punch, [*map(chunk_dkey, gone), *map(page_dkey, passed_pages)]))
+        await together(records.punch_akey(chunk_dkey(key), USED) for key, _ in self.spared)
 
         fresh = [Chunk(key, size) for key, size in self._wanted.items() if key in self._fresh]
         queued = self.spared + fresh
@@ -165,7 +175,9 @@ class _Plan:
 class Quota:
     """Reserves room for the chunks of one process. It lives on one lane."""
 
-    def __init__(self, records: Callable[[], Records], quota_bytes: int, on_evicted: Callable[[list[Chunk]], None]) -> None:
+    def __init__(
+        self, records: Callable[[], Records], quota_bytes: int, on_evicted: Callable[[list[Chunk]], None]
+    ) -> None:
         self._records = records
         self.quota_bytes = quota_bytes
         #: Of all processes, as last seen.
@@ -175,7 +187,7 @@ class Quota:
         self._worker: asyncio.Task | None = None
 
     def reserve(self, chunk: Chunk) -> asyncio.Future[bool]:
-        """Whether the chunk is stored already; otherwise it is reserved. Chunks are queued in the order of the calls."""
+        """Whether the chunk is stored already; otherwise it is reserved. The queue keeps the order of the calls."""
         assert 0 < chunk.size <= self.quota_bytes
         future = asyncio.get_running_loop().create_future()
         while self._waiting and self._waiting[0][1].cancelled():
@@ -216,7 +228,13 @@ class Quota:
     async def _transact(self, batch: Batch) -> set[bytes]:
         """Commits until there is room, or nobody waits any more; the keys that are stored already."""
         chances = SPARED_MAX
-        while plan := await self._commit(batch, chances):
+        while wanted := {key: size for key, (size, future) in batch.items() if not future.cancelled()}:
+            began = time.monotonic()
+            plan = await self._commit(wanted, chances)
+            if plan is None:
+                # Not exponential, as libdaos's backoff is: a writer that had lost a few times would starve.
+                await asyncio.sleep(_DICE.uniform(0, min(BACKOFF_ATTEMPTS * (time.monotonic() - began), BACKOFF_MAX_S)))
+                continue
             self.used_bytes = plan.head.used_bytes
             chances -= len(plan.spared)
             if plan.evicted:
@@ -225,22 +243,20 @@ class Quota:
                 return plan.stored
         return set()
 
-    async def _commit(self, batch: Batch, chances: int) -> _Plan | None:
-        """One transaction, restarted after conflicts while somebody waits."""
+    async def _commit(self, wanted: dict[bytes, int], chances: int) -> _Plan | None:
+        """One transaction; None after a conflict."""
         records, handle = self._records(), DaosHandle()
         check(daos.daos_tx_open(records.cache.coh, ctypes.byref(handle), 0, None), records.cache.title)
         records = records._replace(transaction=handle.cookie)
+        plan = _Plan(records, wanted, chances)
         try:
-            while wanted := {key: size for key, (size, future) in batch.items() if not future.cancelled()}:
-                plan = _Plan(records, wanted, chances)
-                try:
-                    await plan.make(self.quota_bytes)
-                    await records.commit()
-                    return plan
-                except PyDError as error:
-                    if error.error.err != -Der.TX_RESTART:
-                        raise
-                await records.restart()
+            await plan.make(self.quota_bytes)
+            await records.commit()
+            return plan
+        except PyDError as error:
+            if error.error.err != -Der.TX_RESTART:
+                raise
+            await records.restart()
             return None
         finally:
             daos.daos_tx_close(handle.cookie, None)

@@ -136,7 +136,7 @@ class Records(NamedTuple):
         check(await self.lane.call(daos.daos_tx_commit, self.transaction, held=self.cache), self.cache.title)
 
     async def restart(self) -> None:
-        """Backs off, and begins the transaction anew."""
+        """After a conflict; the client catches up with the engines' clocks. The first restart does not pause."""
         check(await self.lane.call(daos.daos_tx_restart, self.transaction, held=self.cache), self.cache.title)
 
     async def _call(self, function: Callable[..., int], flags: int, arguments: tuple, held: object) -> None:
