@@ -15,6 +15,7 @@ mod commands;
 mod completion;
 mod contract;
 mod copy;
+mod crash_loop;
 mod csi;
 mod dev_systems;
 mod device_costs;

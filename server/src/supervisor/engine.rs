@@ -9,6 +9,7 @@ use crate::storage::superblock::Superblock;
 use crate::storage::upstream::check_not_upstream;
 use crate::storage::{format, permissions, unflushed};
 use crate::supervisor::report;
+use crate::supervisor::restarts::{RESTART_FLOOR, Restarts};
 use crate::system::member::MemberState;
 use crate::system::replica::startup::History;
 use daos_common::{Der, Error, Result};
@@ -28,13 +29,14 @@ use tokio::task::JoinHandle;
 /// Runs engine `instance` until [`Wanted::Exit`] or [`Wanted::ExitNow`].
 pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
     let mut wanted = instance.wanted.subscribe();
-    let mut last_restart: Option<Instant> = None;
+    let mut restarts = Restarts::new(Duration::from_secs(server.config.engine_restart_min_delay_s.into()));
     loop {
         if !wait_until_wanted(&instance, &mut wanted).await {
             return;
         }
+        let mut joined_at = None;
         let outcome = match await_storage(&server, &instance, &mut wanted).await {
-            Ok(Some(superblock)) => run_engine(&server, &instance, superblock, &mut wanted).await,
+            Ok(Some(superblock)) => run_engine(&server, &instance, superblock, &mut wanted, &mut joined_at).await,
             Ok(None) => continue, // asked to stop
             Err(error) => Err(error),
         };
@@ -59,10 +61,10 @@ pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
             continue;
         }
         instance.note_crash(&reason);
-        let delay = restart_delay(last_restart, &server);
+        let delay = restarts.delay_after_crash(joined_at.as_ref().map(Instant::elapsed));
         if delay > RESTART_FLOOR {
             tracing::warn!(
-                "engine {} ended twice in a short time: next start in {} s",
+                "engine {} ended repeatedly in a short time: next start in {} s",
                 instance.index,
                 delay.as_secs()
             );
@@ -71,7 +73,7 @@ pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
             () = tokio::time::sleep(delay) => {}
             _ = wanted.changed() => {}
         }
-        last_restart = Some(Instant::now());
+        restarts.restart();
     }
 }
 
@@ -80,14 +82,6 @@ fn may_restart(server: &Server, reason: &Error) -> bool {
     let hopeless =
         matches!(reason.code(), Der::NONEXIST | Der::DF_INVAL | Der::DF_INCOMPT | Der::INVAL | Der::EXCLUDED);
     server.config.engine_auto_restart && !hopeless
-}
-
-fn restart_delay(last: Option<Instant>, server: &Server) -> Duration {
-    let limit = Duration::from_secs(u64::from(server.config.engine_restart_min_delay_s)).max(RESTART_FLOOR);
-    match last {
-        None => RESTART_FLOOR,
-        Some(last) => limit.saturating_sub(last.elapsed()).max(RESTART_FLOOR),
-    }
 }
 
 /// Waits until the engine is to run; `false` when the server ends.
@@ -143,12 +137,13 @@ async fn await_storage(
     }
 }
 
-/// One life of the engine's process. `Ok` when it was asked to end.
+/// One life of the engine's process. `Ok` when it was asked to end. Sets `joined_at` once it has joined.
 async fn run_engine(
     server: &Arc<Server>,
     instance: &Arc<Instance>,
     superblock: Superblock,
     wanted: &mut watch::Receiver<Wanted>,
+    joined_at: &mut Option<Instant>,
 ) -> Result<()> {
     let config = &server.config;
     instance.set_state(MemberState::Starting, "");
@@ -193,6 +188,7 @@ async fn run_engine(
                     stop_process(instance, &mut child, false).await;
                     return Err(error);
                 }
+                joined_at.get_or_insert_with(Instant::now);
             }
             now = until_unwanted(wanted) => {
                 instance.set_state(MemberState::Stopping, "");
@@ -320,5 +316,3 @@ fn shm_regions(pid: u32) -> impl Iterator<Item = PathBuf> {
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an engine's exit may take once it has closed its descriptors.
 const EXIT_GRACE: Duration = Duration::from_secs(2);
-/// Least time between two starts, whatever the configuration says.
-const RESTART_FLOOR: Duration = Duration::from_millis(100);

@@ -4,4 +4,5 @@ pub mod drpc;
 pub mod engine;
 pub(crate) mod group_map;
 pub mod report;
+mod restarts;
 pub(crate) mod secret;
