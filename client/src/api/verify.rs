@@ -20,6 +20,7 @@ use daos_wire::{Opcode, decode, encode};
 use smallvec::smallvec;
 use std::cell::OnceCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// Dkeys that are listed at once.
 const DKEYS_AT_ONCE: u32 = 512;
@@ -27,6 +28,8 @@ const DKEYS_AT_ONCE: u32 = 512;
 const WINDOW_BYTES: u64 = 4 << 20;
 /// How often an object is verified as it is now, if that can't be read to the end.
 const TURNS: u32 = 5;
+/// Between them. In all, that is more than the clocks of engines may differ.
+const PAUSE: Duration = Duration::from_millis(500);
 /// A key that every kind of object can have.
 const ANY_KEY: [u8; 8] = [0; 8];
 
@@ -78,10 +81,11 @@ impl Object {
         loop {
             let now = verifier.verify_part(Route::Group(0), 0, &ANY_KEY, &[], 0).await?.epoch;
             match verifier.verify_at(now).await {
-                // It took so long that versions of that epoch are merged.
+                // It took so long that versions of that epoch are merged, or an engine whose clock is ahead has just rolled back.
                 Err(error) if error.code() == Der::TX_RESTART && turns < TURNS => turns += 1,
                 outcome => return outcome,
             }
+            context.runtime().sleep(PAUSE).await;
         }
     }
 }
