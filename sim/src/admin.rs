@@ -7,6 +7,7 @@ use daos_common::{Der, Result};
 use daos_engine::mgmt::calls;
 use daos_proto::drpc::Method;
 use daos_proto::{Message, ctl, mgmt};
+use daos_server::system::domains;
 use daos_server::system::state::{Change, PoolService, PoolState, State};
 use futures_util::future::{Either, select};
 use std::pin::pin;
@@ -23,7 +24,10 @@ impl World {
     /// # Errors
     /// What the engine says.
     pub async fn create_pool(&self, label: &str, ranks: u32, replicas: u32) -> Result<()> {
-        self.create_pool_with(label, ranks, replicas, Vec::new(), Vec::new()).await
+        let all: Vec<u32> = (0..ranks).collect();
+        let has_paths = all.iter().any(|rank| !self.profile(*rank).fault_path.is_empty());
+        let fault_domains = if has_paths { domains::compress(&self.state(), &all)? } else { Vec::new() };
+        self.create_pool_with(label, ranks, replicas, fault_domains, Vec::new()).await
     }
 
     /// As [`World::create_pool`], with the format before the newest.

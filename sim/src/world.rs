@@ -205,6 +205,11 @@ impl World {
         self.seats[rank as usize].enclosure.as_ref()
     }
 
+    /// Has a rank report this fault domain from its next start on.
+    pub fn set_fault_path(&self, rank: u32, path: String) {
+        self.profile(rank).fault_path = path;
+    }
+
     pub(crate) fn profile(&self, rank: u32) -> RefMut<'_, Profile> {
         self.seats[rank as usize].profile.borrow_mut()
     }

@@ -116,15 +116,22 @@ impl MapService {
         }
     }
 
-    /// That no rank can still return with the only copies of a container that was set healthy without it.
+    /// That no rank can still return with the only copies of some of a container's data. It may be clean all the same: if it was set
+    /// healthy without them, if only one rack is away, or if one of the ranks is back with older data.
     ///
     /// # Errors
-    /// `RF`.
+    /// `RF`; `INPROGRESS`: they are about to be given up.
     pub(crate) fn check_none_may_return(&self, uuid: Uuid, cont: &Container) -> Result<()> {
-        let is_accepted = Status::of(cont).flags & STATUS_ACCEPTED != 0;
-        let keeps_shards = |target: &Target| target.spared == Spared::None;
-        if !is_accepted || !self.db.map().exceeds_factor(cont.spread().level, cont.factor(), 0, keeps_shards) {
+        let (map, status) = (self.db.map(), Status::of(cont));
+        let since = if status.flags & STATUS_ACCEPTED != 0 { 0 } else { status.since };
+        let misses =
+            |count: fn(&Target) -> bool| map.misses_more_domains(cont.spread().level, cont.factor(), since, count);
+        let is_frozen = self.db.state.borrow().losses.exceeds(&map, uuid, cont.factor().max(1));
+        if !is_frozen && !misses(|_| true) {
             return Ok(());
+        }
+        if !is_frozen && !misses(|target| target.spared == Spared::None) && !map.stopped {
+            return Err(Der::INPROGRESS.err(format!("unprotected shards of container {uuid} are getting spares")));
         }
         Err(Der::RF.err(format!(
             "ranks with the only copies of container {uuid} are away, and may return with them. Bring them back (dmg system start), \
@@ -137,13 +144,14 @@ impl MapService {
         self.db.state.borrow().losses.recovering(&self.db.map()).any(|(cont, _)| cont == uuid)
     }
 
-    /// If a container is unclean now, has it stay so when the ranks are back; whether that is new.
+    /// If a container misses more fault domains than its factor now, makes it unclean, also for when they are back; whether that is new.
     ///
     /// # Errors
     /// As [`MapService::set_status`].
     pub(crate) async fn keep_unclean(&self, cluster: &Rc<Cluster>, uuid: Uuid, mut cont: Container) -> Result<bool> {
         let before = Status::of(&cont);
-        if before.is_unclean || !self.is_unclean(&cont) {
+        let misses = self.db.map().misses_more_domains(cont.spread().level, cont.factor(), before.since, |_| true);
+        if before.is_unclean || !misses {
             return Ok(false);
         }
         Status { is_unclean: true, ..before }.set(&mut cont.props);

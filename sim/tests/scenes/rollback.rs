@@ -8,6 +8,7 @@ use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Der, Epoch, Result, flags};
 use daos_failpoints::FailPoint;
 use daos_sim::client::Client;
+use daos_sim::world::World;
 use daos_wire::pool::RebuildState;
 use futures_util::future::{join, join_all};
 use std::time::Duration;
@@ -130,5 +131,51 @@ fn a_recovery_ends_first() {
         container.rollback(context, snapshot).await.expect("a rollback");
         let pool = container.pool().query(context, false, Vec::new()).await.expect("a pool");
         assert_eq!(pool.rebuild.state, RebuildState::Done);
+    });
+}
+
+/// The rollback is refused while the ranks `away` are, and succeeds once they are back.
+async fn assert_refused_without(scene: &Scene, away: &[u32], snapshot: Epoch) {
+    let Client { context, container, .. } = &scene.client;
+    assert_eq!(container.rollback(context, snapshot).await.map_err(|error| error.code()), Err(Der::RF));
+    away.iter().for_each(|rank| scene.world.keep_down(*rank, false));
+    settle(scene, 5).await;
+    container.rollback(context, snapshot).await.expect("a rollback");
+    for number in 0..OBJECTS {
+        assert_eq!(scene.verify(number).await, 2, "one value, in two replicas");
+    }
+}
+
+/// Aim: a container that is clean, but has frozen groups, isn't rolled back: their recovery would bring the later data back.
+#[test]
+fn frozen_groups_are_waited_for() {
+    Scene::play(5, 1, "RP_2G1", async |scene| {
+        let snapshot = write_around_snapshot(scene).await;
+        stop(scene, LOST[0], 1).await;
+        stop(scene, LOST[1], 2).await;
+        scene.world.keep_down(LOST[0], false);
+        scene.until(8, ComponentState::UpIn).await;
+        assert_refused_without(scene, &LOST[1..], snapshot).await;
+    });
+}
+
+/// Aim: nor is it while a whole rack is away, although it stays clean: a group may have had most of its shards there.
+#[test]
+fn a_rack_is_waited_for() {
+    let two_racks = || {
+        let world = World::new(1, 5).expect("a world");
+        for rank in 0..5 {
+            world.set_fault_path(rank, format!("/rack{}/host{rank}", u32::from(LOST.contains(&rank))));
+        }
+        world
+    };
+    Scene::play_in(two_racks, 1, "RP_2G1", async |scene| {
+        let snapshot = write_around_snapshot(scene).await;
+        stop(scene, LOST[0], 1).await;
+        stop(scene, LOST[1], 2).await;
+        let Client { context, container, .. } = &scene.client;
+        let opened = Container::open(context, container.pool(), ContName::Uuid(container.uuid()), flags::OPEN_RO).await;
+        opened.expect("a clean container").container.close(context).await.expect("a closed one");
+        assert_refused_without(scene, &LOST, snapshot).await;
     });
 }

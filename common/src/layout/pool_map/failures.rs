@@ -9,6 +9,14 @@ use std::collections::HashSet;
 /// Shards of the widest erasure-coded group (16 + 3). With fewer domains left, a shard may have found no spare.
 const WIDEST_GROUP: u32 = 19;
 
+/// Whether a container with this redundancy factor lacks the shards of a target.
+fn is_missed(target: &Target, factor: u32) -> bool {
+    match factor {
+        0 => target.is_waited_for(),
+        _ => target.state.failed() && target.spared == Spared::None,
+    }
+}
+
 impl PoolMap {
     /// Number of domains of a level that have a target of some kind.
     pub fn count_domains(&self, level: DomainKind, has: impl Fn(&Target) -> bool) -> u32 {
@@ -33,13 +41,21 @@ impl PoolMap {
         accepted: u32,
         count: impl Fn(&Target) -> bool,
     ) -> bool {
-        let is_missed = |target: &Target| match factor {
-            0 => target.is_waited_for() && count(target),
-            _ => target.state.failed() && target.spared == Spared::None && count(target),
-        };
-        self.targets.iter().any(|target| target.out_version > accepted && is_missed(target))
-            && self.count_domains(level, is_missed) > factor
-            && (factor == 0 || !self.is_one_rack(is_missed))
+        self.misses_more_domains(level, factor, accepted, &count)
+            && (factor == 0 || !self.is_one_rack(|target| is_missed(target, factor) && count(target)))
+    }
+
+    /// As [`PoolMap::exceeds_factor`], without the exception for one rack.
+    pub fn misses_more_domains(
+        &self,
+        level: DomainKind,
+        factor: u32,
+        accepted: u32,
+        count: impl Fn(&Target) -> bool,
+    ) -> bool {
+        let counts = |target: &Target| is_missed(target, factor) && count(target);
+        self.targets.iter().any(|target| target.out_version > accepted && counts(target))
+            && self.count_domains(level, counts) > factor
     }
 
     /// Whether some group with several shards may have too few that can be read. With one domain away, none has.
