@@ -30,7 +30,7 @@ type certificates struct {
 	config      Config
 	authorities *x509.CertPool
 	own         tls.Certificate
-	// When the own chain and the last of the authorities expire.
+	// When the own certificate and the last of the authorities expire.
 	ownEnd, authorityEnd time.Time
 }
 

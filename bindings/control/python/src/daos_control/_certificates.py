@@ -66,12 +66,12 @@ class Certificates:
         self._contexts = {bundle: self._context(ssl.PROTOCOL_TLS_CLIENT, bundle) for bundle in bundles}
         self._ends_s = {config.cert: _end_s(self._check_own()), config.ca_cert: max(map(_end_s, authorities.values()))}
 
-    def credentials(self, host: str, timeout_s: float) -> tuple[grpc.ChannelCredentials, str]:
-        """Checks the server on `host`. Returns what grpcio needs to connect to it: credentials, and the name to expect."""
+    def credentials(self, host: str, address: tuple[str, int], timeout_s: float) -> tuple[grpc.ChannelCredentials, str]:
+        """Checks the server `host` at `address`. Returns what grpcio needs to connect to it: credentials, and the name to expect."""
         flaw = _FOREIGN
         for bundle, context in self._contexts.items():
             try:
-                peer = _shake_hands(context, host, timeout_s)
+                peer = _shake_hands(context, address, timeout_s)
             except ssl.SSLCertVerificationError as error:
                 flaw = _flaw(error)
                 if flaw == _FOREIGN:
@@ -168,10 +168,7 @@ def _read(file: str, mode_max: int) -> bytes:
     return content
 
 
-def _shake_hands(context: ssl.SSLContext, host: str, timeout_s: float) -> Any:
-    name, _, port = host.rpartition(":")
-    # As bytes, the name escapes the IDNA codec, whose errors are no OSError.
-    address: Any = (name.strip("[]").encode(), int(port))
+def _shake_hands(context: ssl.SSLContext, address: tuple[str, int], timeout_s: float) -> Any:
     with socket.create_connection(address, timeout_s) as plain, context.wrap_socket(plain) as secured:
         peer = secured.getpeercert()
         # A server says whether it takes our certificate only after the handshake has ended for us. It speaks first.

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import json
 import queue
+import socket
 import threading
 import time
+import urllib.parse
 from collections import deque
 from collections.abc import Iterable
 from concurrent.futures import Future
@@ -71,15 +73,20 @@ class Connection:
 
     def __init__(self, host: str, certificates: Certificates | None) -> None:
         self.host = host
+        ip, port = _reach(host)
+        target = f"ipv6:[{urllib.parse.quote(ip, ':')}]:{port}" if ":" in ip else f"ipv4:{ip}:{port}"
         if certificates:
-            credentials, name = certificates.credentials(host, PROBE_TIMEOUT_S)
-            self._channel = grpc.secure_channel(f"dns:///{host}", credentials, [*_OPTIONS, ("grpc.ssl_target_name_override", name)])
+            credentials, name = certificates.credentials(host, (ip, port), PROBE_TIMEOUT_S)
+            self._channel = grpc.secure_channel(target, credentials, [*_OPTIONS, ("grpc.ssl_target_name_override", name)])
         else:
-            self._channel = grpc.insecure_channel(f"dns:///{host}", _OPTIONS)
+            self._channel = grpc.insecure_channel(target, _OPTIONS)
         pong = self.send("/ctl.CtlSvc/Ping", b"", PROBE_TIMEOUT_S)
         if isinstance(pong, Refusal):
             self.close()
-            raise failure(Code.UNREACH if pong.is_cut_off else pong.error.code, pong.error.message)
+            # The server says so itself, in a GOAWAY frame whose text not all versions of gRPC pass on.
+            is_dropped = not certificates and pong.error.code == Code.UNREACH
+            hint = " (if it wants certificates, set `allow_insecure: false`)" if is_dropped else ""
+            raise failure(Code.UNREACH if pong.is_cut_off else pong.error.code, pong.error.message + hint)
 
     def send(self, method: str, request: bytes, timeout_s: float) -> bytes | Refusal:
         try:
@@ -103,6 +110,16 @@ class Connection:
                 if info.reason in ("proto.system.ErrNotLeader", "proto.system.ErrNotReplica"):
                     return Refusal(error, leader=info.metadata["LeaderHint"], replicas=json.loads(info.metadata["Replicas"]))
         return Refusal(error)
+
+
+def _reach(host: str) -> tuple[str, int]:
+    """An address of `host` that accepts connections. grpcio's own resolver would pass over the system's name service switch."""
+    name, _, port = host.rpartition(":")
+    try:
+        with socket.create_connection((name.strip("[]"), int(port)), PROBE_TIMEOUT_S) as connection:
+            return socket.getnameinfo(connection.getpeername(), socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0], int(port)
+    except (OSError, UnicodeError) as error:
+        raise failure(Code.UNREACH, f"cannot connect to {host}: {error}") from None
 
 
 class Probes:
