@@ -45,7 +45,7 @@ class Python(Client):
 
 class Go(Client):
     def __init__(self) -> None:
-        self.process = subprocess.Popen(["control-driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(["control-driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8")
 
     def __call__(self, call: str, **arguments: Any) -> Any:
         print(json.dumps({"call": call, **arguments}, default=str), file=self.process.stdin, flush=True)

@@ -28,6 +28,11 @@ def test_system(client: Client) -> None:
     assert client("health")["status"] == ask("system health")["health"]
 
 
+def test_host_names(system: System, unopened: Client) -> None:
+    unopened("open", path=system.config([host.address.replace("127.0.0.1", "localhost") for host in system.hosts]))
+    assert len(unopened("query_system")) == 3
+
+
 def test_pool(client: Client) -> None:
     options = {"user": "joe", "group": "lab@x", "acl": ["A::OWNER@:rw"], "properties": {"reclaim": "disabled", "space_rb": "7"}}
     created = client("create_pool", label="tank", total_bytes=128 << 20, tier_ratio=[1, 0], ranks=[0, 2], num_svc_reps=1, **options)

@@ -24,7 +24,7 @@ def test_program(language: str, command: list[str | Path], tmp_path: Path) -> No
     lines = subprocess.check_output([*command, file], cwd=tmp_path, text=True).splitlines()
     assert lines[:3] == ["0 joined", "1 joined", "2 joined"]
     assert lines[3] in ("healthy", "warning")
-    assert re.fullmatch(r"tank has \d+ bytes free", lines[4])
+    assert re.fullmatch(r"example has \d+ bytes free", lines[4])
 
 
 def test_installed_proto_files(tmp_path: Path) -> None:
