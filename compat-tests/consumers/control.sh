@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # control.sh STAGE [PYTEST-ARGUMENT...]: the tests in control/: the Go and Python clients of the management API, and the examples of its
-# page, on three servers with certificates. LONG=1 adds those that wait for the clients' own timeouts.
+# page, on three servers with certificates. LONG=1 adds those with hung servers, which wait for timeouts.
 # control.sh --prepare: only installs what they need, and builds the Go driver.
 . "$(dirname "$0")/../../scripts/strict.sh"
 here=$(realpath "$(dirname "$0")")

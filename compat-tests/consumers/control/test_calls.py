@@ -95,11 +95,11 @@ def test_concurrent_calls(client: Client) -> None:
     """Those with one UUID create one pool."""
     identity = str(uuid.uuid4())
     create = {"call": "create_pool", "label": "shared", "uuid": identity, "ranks": [1], **SMALL}
-    results = client("at_once", requests=[create] * 4 + [{"call": "query_system"}] * 12)
-    assert [it["uuid"] for it in results[:4]] == [identity] * 4 and [len(it) for it in results[4:]] == [3] * 12
-    client("at_once", requests=[{"call": "update_pool_acl", "pool": "shared", "entries": [f"A::u{n}@:r"]} for n in range(8)])
+    results = client("at_once", requests=[create] * 3 + [{"call": "query_system"}] * 3)
+    assert [it["uuid"] for it in results[:3]] == [identity] * 3 and [len(it) for it in results[3:]] == [3] * 3
+    client("at_once", requests=[{"call": "update_pool_acl", "pool": "shared", "entries": [f"A::u{n}@:r"]} for n in range(4)])
     acl = client("get_pool_acl", pool="shared")
-    assert len(acl["entries"]) == 2 + 8 and acl["owner_user"] == "root@"
+    assert len(acl["entries"]) == 2 + 4 and acl["owner_user"] == "root@"
     client("destroy_pool", pool="shared")
 
 

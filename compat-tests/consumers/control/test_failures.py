@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 from clients import Client
 from daos_control import Code
-from launcher import ask, reserve_port, run, wait_for
+from launcher import ask, reserve_port, run
 from servers import SMALL, System, mock_server
 
 
@@ -79,29 +79,30 @@ def test_deadline_of_a_change(system: System, unopened: Client) -> None:
             released.set()
 
 
+def create_across(system: System, both: list[Client], fault: signal.Signals) -> None:
+    """The leader that the clients know gets the signal. The first call after that meets the election."""
+    leader = system.leader()
+    spec = {"ranks": [next(host.rank for host in system.hosts if host is not leader)], **SMALL}
+    for number, client in enumerate(both):
+        client("create_pool", label=f"before{number}", **spec)
+    if fault == signal.SIGKILL:
+        leader.kill()
+    else:
+        leader.process.send_signal(fault)
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(lambda number: both[number]("create_pool", label=f"after{number}", **spec), range(2)))
+    for client in both:
+        assert client.labels() == ["after0", "after1", "before0", "before1"]
+        assert client("query_leader")["current_leader"] not in ("", leader.address)
+    leader.process.send_signal(signal.SIGCONT)
+    for number, client in enumerate(both):
+        client("destroy_pool", pool=f"before{number}")
+        client("destroy_pool", pool=f"after{number}")
+    assert [client.labels() for client in both] == [[], []]
+
+
 def test_change_of_leader(system: System, both: list[Client]) -> None:
-    """The leader that the clients know hangs, and then its successor dies. The first call after each meets the election."""
-
-    def create_across(fault: signal.Signals) -> None:
-        leader = system.leader()
-        spec = {"ranks": [next(host.rank for host in system.hosts if host is not leader)], **SMALL}
-        for number, client in enumerate(both):
-            client("create_pool", label=f"before{number}", **spec)
-        leader.kill() if fault == signal.SIGKILL else leader.process.send_signal(fault)
-        with ThreadPoolExecutor() as threads:
-            list(threads.map(lambda number: both[number]("create_pool", label=f"after{number}", **spec), range(2)))
-        for client in both:
-            assert client.labels() == ["after0", "after1", "before0", "before1"]
-            assert client("query_leader")["current_leader"] not in ("", leader.address)
-        leader.process.send_signal(signal.SIGCONT)
-        for number, client in enumerate(both):
-            client("destroy_pool", pool=f"before{number}")
-            client("destroy_pool", pool=f"after{number}")
-        assert [client.labels() for client in both] == [[], []]
-
-    create_across(signal.SIGSTOP)
-    wait_for("all replicas answer", lambda: ask("system leader-query").get("down_replicas") == [])
-    create_across(signal.SIGKILL)
+    create_across(system, both, signal.SIGKILL)
     theirs = next(it for it in ask("system health")["conditions"] if it["kind"] == "host_down")
     for client in both:
         ours = next(it for it in client("health")["conditions"] if it["kind"] == "host_down")

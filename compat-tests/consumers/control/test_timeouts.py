@@ -1,4 +1,4 @@
-"""Failures that the clients notice only after some twenty seconds."""
+"""Failures that the clients notice only after many seconds."""
 
 import select
 import signal
@@ -10,6 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 from clients import Client
 from daos_control import Code
 from servers import SMALL, System, mock_server
+from test_failures import create_across
+
+
+def test_leader_hangs(system: System, both: list[Client]) -> None:
+    create_across(system, both, signal.SIGSTOP)
 
 
 def test_server_hangs_during_a_request(system: System, unopened: Client) -> None:
