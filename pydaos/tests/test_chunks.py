@@ -194,6 +194,16 @@ def test_unwritten_and_late_chunks(opener):
     assert other.has(keys(1, 2, 3)) == keys(1, 3)
 
 
+def test_conflict_among_reads():
+    """Aim: a conflict is not hidden by the refusals that it causes in the other reads of its transaction."""
+
+    async def read(code):
+        raise pydaos.PyDError("read", -code)
+
+    with pytest.raises(pydaos.PyDError, match="DER_TX_RESTART"):
+        asyncio.run(quota.together(map(read, [pydaos.Der.NO_PERM, pydaos.Der.TX_RESTART])))
+
+
 def test_writers_that_are_stopped_and_killed(opener, seed):
     """Aim: processes share one quota, wait for none that is stopped, and leave neither wrong data nor lost room."""
     cache, dice = opener(512), random.Random(seed)
@@ -247,9 +257,11 @@ def test_late_replies(opener, size):
     assert cache.has(keys(1, 2), size) == keys(1)
 
 
-def test_late_write(opener):
+def test_late_write(opener, pool, name):
     """Aim: a store that has timed out does not read the buffer any more, which the caller has reused."""
-    cache, size = opener(1000), 1 << 20
+    # A checksum would refuse the changed bytes.
+    daos(f"container create {pool} {name} --type PYTHON --properties cksum:off")
+    cache, size = opener(1000, name), 1 << 20
     buffer = bytearray(content(b"1", size))
     with contextlib.ExitStack() as stack:
 

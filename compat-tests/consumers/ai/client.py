@@ -79,3 +79,4 @@ if __name__ == "__main__":
         client.store(dice.sample(SHARED, 4))
         client.load(dice.sample(SHARED, 4))
         print(flush=True)
+    sys.exit(client.adapter.report_status()["last_error"])

@@ -19,7 +19,7 @@ import struct
 import time
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Iterable
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from ..errors import Der, PyDError, check
 from ..library import daos
@@ -72,13 +72,16 @@ class Head(NamedTuple):
         return Head(*_HEAD.unpack(packed)) if packed else Head(0, 0, 0)
 
 
+def _is_conflict(error: BaseException) -> bool:
+    return isinstance(error, PyDError) and error.error.err == -Der.TX_RESTART
+
+
 async def together(calls: Iterable[Awaitable[T]]) -> list[T]:
-    """As asyncio.gather, but all have ended when the first error is raised: a transaction may then be restarted."""
-    results = []
-    for result in await asyncio.gather(*calls, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
-        results.append(result)
+    """As asyncio.gather, but all have ended when an error is raised: a transaction may then be restarted."""
+    results: list[Any] = await asyncio.gather(*calls, return_exceptions=True)
+    if errors := [result for result in results if isinstance(result, BaseException)]:
+        # Once a read has met a conflict, the other calls of its transaction fail with DER_NO_PERM.
+        raise next(filter(_is_conflict, errors), errors[0])
     return results
 
 
@@ -254,7 +257,7 @@ class Quota:
             await records.commit()
             return plan
         except PyDError as error:
-            if error.error.err != -Der.TX_RESTART:
+            if not _is_conflict(error):
                 raise
             await records.restart()
             return None
