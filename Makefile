@@ -52,7 +52,7 @@ export PROPTEST_RNG_SEED ?= 1
 export PATH := $(PATH):/usr/sbin:/sbin
 
 # The consumers that `make test` runs.
-CONSUMERS = pydaos s3 go fio pil4dfs dfuse
+CONSUMERS = pydaos s3 go control fio pil4dfs dfuse
 
 # What `make test-long` runs.
 LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-lives lives sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
@@ -249,6 +249,9 @@ s3: stage
 go: stage
 	compat-tests/consumers/go.sh $(STAGE)
 
+control: stage
+	compat-tests/consumers/control.sh $(STAGE)
+
 fio: stage
 	compat-tests/consumers/fio.sh $(STAGE)
 
@@ -261,6 +264,7 @@ dfuse: stage
 # What the consumers download, so that it doesn't fail after the build.
 environments: setup
 	@compat-tests/consumers/environment.sh pydaos s3 pjdfstest
+	@compat-tests/consumers/control.sh --prepare
 
 scripts:
 	python3 -B -m unittest discover compat-tests/setup
@@ -281,6 +285,9 @@ package-life: stage
 consumers-long: stage
 	compat-tests/consumers/romio.sh $(STAGE)
 	compat-tests/consumers/mpi.sh $(STAGE)
+	compat-tests/consumers/mpi.sh $(STAGE) "Intel MPI"
+	compat-tests/consumers/mpi_io.sh $(STAGE)
+	LONG=1 compat-tests/consumers/control.sh $(STAGE)
 	FILES=10000 compat-tests/consumers/pil4dfs.sh $(STAGE)
 	LONG=1 compat-tests/consumers/dfuse.sh $(STAGE)
 	LONG=1 compat-tests/consumers/pydaos.sh $(STAGE)

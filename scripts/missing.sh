@@ -34,6 +34,8 @@ for package; do
     fuse3) need fusermount3 fuse3 has fusermount3 ;;
     procps) need ps procps-ng has ps ;;
     golang-go) need go golang has go ;;
+    protobuf-compiler) need protoc protobuf-compiler has protoc ;;
+    golang-*-dev) need "$package in /usr/share/gocode" "" test -d /usr/share/gocode/src/google.golang.org/grpc ;;
     python3-venv) need "python3 with venv and pip" python3-pip python3 -c "import venv, ensurepip" 2>/dev/null ;;
     e2fsprogs) need mkfs.ext4 e2fsprogs has mkfs.ext4 ;;
     libnss-wrapper) need libnss_wrapper.so nss_wrapper links stddef.h -lnss_wrapper ;;

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sourced: a copy of the packaging that packs a stage's programs, with neither cargo nor a build.
 
-packaging_paths=(debian include packaging pkgconfig pydaos scripts LICENSE)
+packaging_paths=(debian include packaging pkgconfig proto/proto pydaos scripts LICENSE)
 
 copy_packaging() { # copy_packaging TREE
     mkdir -p "$1"
