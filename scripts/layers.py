@@ -76,7 +76,7 @@ LAYERS = {
     "proto/src": "text_file yaml health connections drpc control",
     "tools/daos/src": (
         "help options view interrupt latency files faults object_table attrs autotest default_classes backup check "
-        "copy dfuse pool snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
+        "copy dfuse pool snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem unlinked"
     ),
     "tools/dfuse/src": (
         "sync log watchdog system_call short_reads pages page_writes appends "

@@ -196,6 +196,14 @@ pub enum Container {
         #[arg(short = 'v', long)]
         verbose: bool,
     },
+    /// List the containers of HDF5 files that have been removed: those that no file below some directories names
+    ListUnlinked {
+        /// Label or UUID of the pool
+        pool: String,
+        /// All directories that may have HDF5 files of this pool
+        #[arg(required = true, value_name = "DIRECTORY")]
+        directories: Vec<PathBuf>,
+    },
     /// Destroy a container
     Destroy {
         #[command(flatten)]

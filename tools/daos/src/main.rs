@@ -23,6 +23,7 @@ mod preserve;
 mod repair;
 mod snapshots;
 mod transfer;
+mod unlinked;
 
 use clap::CommandFactory;
 use daos_api::{ContRef, Container, Pool, PoolRef, PropList};
@@ -132,6 +133,7 @@ impl Tool {
         match command {
             Cont::Create(options) => self.cont_create(options),
             Cont::List { pool, verbose } => self.cont_list(&pool, verbose),
+            Cont::ListUnlinked { pool, directories } => self.list_unlinked(&pool, &directories),
             Cont::Destroy { which, force } => self.cont_destroy(&which, force),
             Cont::Query(which) => self.cont_query(&which),
             Cont::Link { pool, cont, path } => self.cont_link(&pool, &cont, &path),

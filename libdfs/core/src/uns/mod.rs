@@ -8,4 +8,4 @@ pub mod mount_system;
 pub(crate) mod resolve;
 
 pub use links::{POSIX, Wanted, create, create_container, destroy, link, pool_uuid};
-pub use resolve::{Options, Resolved, above, parse_attribute, resolve, resolve_below};
+pub use resolve::{Options, Resolved, above, attribute, parse_attribute, resolve, resolve_below};
