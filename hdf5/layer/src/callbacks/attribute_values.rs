@@ -1,0 +1,150 @@
+//! The values of attributes, and the blobs that hold values of variable length.
+
+use super::attributes::{take_incomplete, type_and_space};
+use super::status;
+use crate::encodings;
+use crate::errors::{Failure, Kind, Outcome, called};
+use crate::handles::{self, Handle, OpenAttribute};
+use crate::hdf5::{self, CONNECTOR_NAME, Open};
+use crate::store::Value;
+use crate::store::attributes::Attribute;
+use crate::store::format::{BLOB, blob_object};
+use crate::types::{DEFAULT, Id, Status};
+use crate::vol::{Item, Request};
+use std::ffi::c_void;
+use std::sync::Arc;
+
+/// `H5VL_MAX_BLOB_ID_SIZE`, which the connector uses whole.
+const BLOB_ID_BYTES: usize = 16;
+
+/// A read or write of an attribute.
+struct Transfer {
+    handle: Handle,
+    open: Arc<OpenAttribute>,
+    /// The datatype as it is stored: with blob IDs in place of pointers.
+    stored_type: Open,
+    count: usize,
+    stored_size: usize,
+    memory_size: usize,
+}
+
+impl Transfer {
+    /// # Safety
+    /// The attribute is open.
+    unsafe fn new(attribute: Item, memory_type: Id) -> Outcome<Transfer> {
+        let handle = handles::get(attribute)?;
+        let open = handle.attribute.clone().ok_or_else(|| Failure::new(Kind::Connector, "not an attribute"))?;
+        // SAFETY: the caller's attribute, and so its file; HDF5 checks IDs.
+        unsafe {
+            let [datatype, space] = type_and_space(attribute)?;
+            let connector = Open::checked(hdf5::H5VLget_connector_id_by_name(CONNECTOR_NAME.as_ptr()))?;
+            let stored_type = Open::checked(hdf5::H5VLget_file_type(handle.file.item(), connector.0, datatype.0))?;
+            let stored_size = hdf5::H5Tget_size(stored_type.0);
+            let memory_size = hdf5::H5Tget_size(memory_type);
+            Ok(Transfer {
+                handle,
+                open,
+                stored_type,
+                count: encodings::element_count(&space)?,
+                stored_size,
+                memory_size,
+            })
+        }
+    }
+
+    fn attribute(&self) -> Attribute<'_> {
+        Attribute { object: self.handle.object, name: &self.open.name }
+    }
+
+    /// Holds all values in either datatype.
+    fn buffer(&self) -> Vec<u8> {
+        vec![0; self.count * self.stored_size.max(self.memory_size)]
+    }
+
+    /// A buffer that begins with the stored values.
+    fn stored(&self) -> Outcome<Vec<u8>> {
+        let mut buffer = self.buffer();
+        let values = &mut buffer[..self.count * self.stored_size];
+        self.attribute().read(&mut self.handle.file.store.latest(), self.open.instance, self.stored_size, values)?;
+        Ok(buffer)
+    }
+
+    fn convert(&self, [from, to]: [Id; 2], values: &mut [u8], background: &mut [u8], dxpl: Id) -> Outcome<()> {
+        // SAFETY: HDF5 checks IDs; both buffers are those of `buffer`.
+        called(unsafe {
+            hdf5::H5Tconvert(from, to, self.count, values.as_mut_ptr().cast(), background.as_mut_ptr().cast(), dxpl)
+        })
+    }
+}
+
+pub unsafe extern "C" fn read(attribute: Item, memory_type: Id, memory: *mut c_void, dxpl: Id, _: Request) -> Status {
+    // SAFETY: the contract: the program's buffer holds all values.
+    status(|| unsafe {
+        let transfer = Transfer::new(attribute, memory_type)?;
+        if transfer.count == 0 {
+            return Ok(());
+        }
+        let (mut values, bytes) = (transfer.stored()?, transfer.count * transfer.memory_size);
+        // Members of a compound that the attribute lacks keep what the program has there.
+        let mut background = transfer.buffer();
+        background.as_mut_ptr().copy_from_nonoverlapping(memory.cast(), bytes);
+        transfer.convert([transfer.stored_type.0, memory_type], &mut values, &mut background, dxpl)?;
+        memory.copy_from_nonoverlapping(values.as_ptr().cast(), bytes);
+        Ok(())
+    })
+}
+
+pub unsafe extern "C" fn write(
+    attribute: Item,
+    memory_type: Id,
+    memory: *const c_void,
+    dxpl: Id,
+    _: Request,
+) -> Status {
+    // SAFETY: the contract: the program's buffer holds all values.
+    status(|| unsafe {
+        let transfer = Transfer::new(attribute, memory_type)?;
+        let (handle, instance) = (&transfer.handle, transfer.open.instance);
+        handle.file.store.check_writable()?;
+        if transfer.count == 0 {
+            return Ok(());
+        }
+        handle.file.ranks.writers(DEFAULT)?.lead(|| {
+            let is_new = handle.shared(|shared| shared.incomplete_attributes.contains(&instance)) == Some(true);
+            let mut background = if is_new { transfer.buffer() } else { transfer.stored()? };
+            let mut bytes = transfer.buffer();
+            bytes.as_mut_ptr().copy_from_nonoverlapping(memory.cast(), transfer.count * transfer.memory_size);
+            transfer.convert([memory_type, transfer.stored_type.0], &mut bytes, &mut background, dxpl)?;
+            bytes.truncate(transfer.count * transfer.stored_size);
+            let values = Value::Array { record_bytes: transfer.stored_size, bytes };
+            handle.file.store.change(|view| transfer.attribute().write(view, instance, Some(values.clone())))?;
+            take_incomplete(handle, instance);
+            Ok(())
+        })
+    })
+}
+
+/// The connector would leave the buffer as it is if another process has just overwritten the value, and so deleted its blob.
+pub unsafe extern "C" fn get_blob(
+    file: Item,
+    id: *const c_void,
+    buffer: *mut c_void,
+    size: usize,
+    _: *mut c_void,
+) -> Status {
+    if size == 0 {
+        return 0;
+    }
+    // SAFETY: the contract: an ID, and a buffer of this size.
+    status(|| unsafe {
+        let (file, id) = (handles::get(file)?.file, std::slice::from_raw_parts(id.cast(), BLOB_ID_BYTES));
+        let blob = file
+            .store
+            .latest()
+            .get_sized(blob_object(file.store.root), id, BLOB, size)?
+            .filter(|blob| blob.len() == size);
+        let text = "a value of variable length has been overwritten by another process during this read: read it again";
+        buffer.copy_from_nonoverlapping(blob.ok_or_else(|| Failure::new(Kind::Connector, text))?.as_ptr().cast(), size);
+        Ok(())
+    })
+}
