@@ -72,7 +72,7 @@ def names_follow_moves(path: str) -> None:
 def errors_have_causes(path: str) -> None:
     with h5py.File(path, "w") as f:
         f.create_group("g")
-        refused(lambda: f.create_group("g"), "DER_EXIST")
+        refused(lambda: f.create_group("g"), "already exists")
         refused(lambda: f["none"], "not found")
 
 

@@ -3,12 +3,10 @@
 
 use crate::errors::{self, Kind};
 use crate::hdf5::{self, Open, done};
+use crate::selections::{BLOCK_BYTES, blocks};
 use crate::types::{DEFAULT, H5_INDEX_CRT_ORDER, H5_INDEX_NAME, H5_ITER_INC, H5T_REFERENCE, Id, RANK_MAX, Status};
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
-
-/// Bytes of a dataset that are in memory at a time, not counting what has variable length.
-pub const BLOCK_BYTES: u64 = 16 << 20;
 
 /// Fails the copy.
 pub fn refuse<T>(cause: &str) -> Option<T> {
@@ -106,28 +104,6 @@ pub fn dataset(original: &Open, target: Id) -> Option<(Open, Open)> {
         }
         Some((copy, properties))
     }
-}
-
-/// Start and extent of blocks of at most so many elements, or of one, that cover a shape in row-major order.
-pub fn blocks(shape: &[u64], elements: u64) -> impl Iterator<Item = (Vec<u64>, Vec<u64>)> {
-    let mut left = elements;
-    let mut block = shape.to_vec();
-    for extent in block.iter_mut().rev() {
-        *extent = left.min(*extent).max(1);
-        left /= *extent;
-    }
-    let mut next = (!shape.is_empty() && !shape.contains(&0)).then(|| vec![0; shape.len()]);
-    std::iter::from_fn(move || {
-        let start = next.take()?;
-        let count = (0..shape.len()).map(|axis| block[axis].min(shape[axis] - start[axis])).collect();
-        next = (0..shape.len()).rfind(|&axis| shape[axis] - start[axis] > block[axis]).map(|axis| {
-            let mut next = start.clone();
-            next[axis] += block[axis];
-            next[axis + 1..].fill(0);
-            next
-        });
-        Some((start, count))
-    })
 }
 
 /// Copies the attributes of an object that has these creation properties.

@@ -4,7 +4,7 @@
 //! Objects are created anonymously, and the top one is linked last: a copy that fails leaves no name, and a group can be
 //! copied into itself. An object with several links is copied once.
 
-use crate::errors::{self, Kind};
+use crate::errors::{self, Failure, Kind};
 use crate::hdf5::{Open, done};
 use crate::objects::basic_info;
 use crate::types::{DEFAULT, H5_INDEX_CRT_ORDER, H5_INDEX_NAME, H5O_TYPE_GROUP, Id, LinkInfo, Status, Token};
@@ -50,8 +50,34 @@ unsafe extern "C" fn H5Ocopy(
         if options != DEFAULT && hdf5::H5Pget_copy_object(options, &mut copier.flags) < 0 {
             return -1;
         }
-        let copy = copier.object(source, CStr::from_ptr(source_name), 0);
-        copy.map_or(-1, |copy| hdf5::H5Olink(copy.0, target, target_name, lcpl, DEFAULT))
+        // h5py chooses the exception by the outermost record, which is to be that of a copy.
+        let refuse = || errors::fail(Kind::Connector, "unable to copy object", &Failure::from_stack().text);
+        let Some(original) = Open::new(hdf5::H5Oopen(source, source_name, DEFAULT)) else { return refuse() };
+        let Some(copy) = copier.object(original.0, c".", 0) else { return -1 };
+        if hdf5::H5Olink(copy.0, target, target_name, lcpl, DEFAULT) < 0 { refuse() } else { 0 }
+    }
+}
+
+/// The copy has ended when it returns, as in a native file.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn H5Ocopy_async(
+    file: *const c_char,
+    function: *const c_char,
+    line: c_uint,
+    source: Id,
+    source_name: *const c_char,
+    target: Id,
+    target_name: *const c_char,
+    options: Id,
+    lcpl: Id,
+    events: Id,
+) -> Status {
+    // SAFETY: the contract.
+    unsafe {
+        if hdf5::is_daos(source) || hdf5::is_daos(target) {
+            return H5Ocopy(source, source_name, target, target_name, options, lcpl);
+        }
+        hdf5::H5Ocopy_async(file, function, line, source, source_name, target, target_name, options, lcpl, events)
     }
 }
 

@@ -8,10 +8,11 @@ use crate::hdf5;
 use crate::types::{DEFAULT, ErrorHandler, ErrorRecord, FAILED, Id, Status};
 use std::cell::Cell;
 use std::ffi::{CStr, CString, c_char, c_uint, c_void};
+use std::io::Write;
 use std::ptr::null_mut;
 
 /// The kinds of errors that are raised here; h5py chooses an exception by them.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// `OSError`, with the errno that the text has as `errno = N`.
     File,
@@ -21,6 +22,60 @@ pub enum Kind {
     Missing,
     /// `RuntimeError`.
     Connector,
+    /// `ValueError`.
+    Exists,
+    /// A transaction is to be repeated. The program never gets this.
+    Conflict,
+}
+
+impl Kind {
+    /// By their numbers.
+    pub const ALL: [Kind; 6] =
+        [Kind::File, Kind::Unsupported, Kind::Missing, Kind::Connector, Kind::Exists, Kind::Conflict];
+}
+
+/// An error that isn't on the error stack yet, which every call of HDF5 clears.
+pub struct Failure {
+    pub kind: Kind,
+    pub text: String,
+}
+
+pub type Outcome<T> = Result<T, Failure>;
+
+impl Failure {
+    pub fn new(kind: Kind, text: impl Into<String>) -> Failure {
+        Failure { kind, text: text.into() }
+    }
+
+    /// Why the last call of HDF5 or of the connector has failed.
+    pub fn from_stack() -> Failure {
+        Failure::new(
+            Kind::Connector,
+            cause(DEFAULT).map_or_else(|| "the connector has failed".into(), |cause| cause.text),
+        )
+    }
+}
+
+/// The outcome of a call that gives a status.
+pub fn called(status: Status) -> Outcome<()> {
+    if status < 0 { Err(Failure::from_stack()) } else { Ok(()) }
+}
+
+/// The outcome of a call of the connector that gives an item.
+pub fn opened(item: *mut c_void) -> Outcome<*mut c_void> {
+    if item.is_null() { Err(Failure::from_stack()) } else { Ok(item) }
+}
+
+impl hdf5::Open {
+    /// The outcome of a call that gives an ID.
+    pub fn checked(id: Id) -> Outcome<hdf5::Open> {
+        hdf5::Open::new(id).ok_or_else(Failure::from_stack)
+    }
+}
+
+/// Tells the user of something that is no error.
+pub fn warn(text: &str) {
+    let _ = writeln!(std::io::stderr(), "daos_hdf5: warning: {text}");
 }
 
 thread_local! {
@@ -36,7 +91,8 @@ pub fn push(kind: Kind, text: &str) {
         Kind::File => c"H5E_CANTOPENFILE_g",
         Kind::Unsupported => c"H5E_UNSUPPORTED_g",
         Kind::Missing => c"H5E_NOTFOUND_g",
-        Kind::Connector => c"H5E_CANTOPERATE_g",
+        Kind::Exists => c"H5E_EXISTS_g",
+        Kind::Connector | Kind::Conflict => c"H5E_CANTOPERATE_g",
     };
     let [class, major, minor] = [c"H5E_ERR_CLS_g", c"H5E_VOL_g", minor].map(hdf5::global);
     let (place, text) = (c"daos_hdf5".as_ptr(), CString::new(text).unwrap_or_default());

@@ -6,40 +6,55 @@
 //! | case | goes to |
 //! |---|---|
 //! | the program has chosen another connector | that connector |
-//! | it has chosen the `mpio` driver | DAOS |
 //! | it has chosen a driver such as `core`, which the connector would ignore | the native connector |
 //! | it opens an ordinary file | the native connector |
-//! | it truncates an ordinary file | DAOS, after the file is removed |
+//! | it truncates an ordinary file | DAOS, in the place of that file |
 //! | all else | DAOS |
+//!
+//! With the `mpio` driver only the first rank looks at the path, and tells the others.
 
-use crate::errors::{self, Kind};
-use crate::hdf5::{self, CONNECTOR_NAME};
-use crate::types::{DEFAULT, Id};
-use std::ffi::{CStr, OsStr, c_char, c_int, c_uint};
+use crate::entries::{Entry, Origin, c_path};
+use crate::errors::{self, Failure, Kind, Outcome, called};
+use crate::hdf5::{self, CONNECTOR_NAME, Open};
+use crate::mounts::MountedDirectory;
+use crate::random::random_number;
+use crate::ranks::{Ranks, has_mpi_driver};
+use crate::types::{DEFAULT, H5F_ACC_RDWR, Id};
+use crate::vol::Name;
+use crate::{connector, fork, handles};
+use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_uint};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const H5F_ACC_TRUNC: c_uint = 2;
-const H5FD_FEAT_HAS_MPI: std::ffi::c_ulong = 0x100;
+/// What `H5daos_set_prop` sets in a file creation property list.
+const CONTAINER_PROPERTIES: &CStr = c"daos_prop_name";
+/// What `H5daos_set_object_class` sets in a file's property lists.
+const OBJECT_CLASS: &CStr = c"daos_object_class";
 
 /// What a file access property list asks for.
 enum Access {
     Daos,
     NativeDriver,
-    /// The `mpio` driver, from which the connector takes its communicator. Only rank 0 may look at the path: the others would
-    /// race with what it does there.
-    Collective,
     OtherConnector,
 }
 
 /// What is at a file's path.
-enum Entry {
-    Link,
+enum Found {
+    Link(Entry),
     Ordinary,
     /// No regular file, or no path at all: the connector's to judge.
     Other,
+}
+
+/// A file that is being truncated. It stays under another name until the new one exists, so that a refusal loses nothing.
+struct Replaced {
+    path: PathBuf,
+    aside: PathBuf,
+    /// Whether its container goes with it.
+    is_creator: bool,
 }
 
 #[unsafe(no_mangle)]
@@ -48,21 +63,64 @@ unsafe extern "C" fn H5Fopen(name: *const c_char, flags: c_uint, fapl: Id) -> Id
     let open = |fapl| unsafe { hdf5::H5Fopen(name, flags, fapl) };
     // SAFETY: the contract.
     let Some(name) = (unsafe { text(name) }) else { return open(fapl) };
-    let refuse = |error| fail("unable to open file", name, &error);
+    let refuse = |failure: Failure| errors::fail(Kind::File, "unable to open file", &failure.text).into();
     match access(fapl) {
-        Access::OtherConnector | Access::Collective => open(fapl),
+        Access::OtherConnector => open(fapl),
         Access::NativeDriver => natively(fapl, open),
-        Access::Daos => match entry(name) {
-            Err(error) => refuse(error),
-            Ok(Entry::Ordinary) => natively(fapl, open),
-            Ok(Entry::Link | Entry::Other) => match open(fapl) {
+        Access::Daos => match ranks_of(fapl).and_then(|ranks| ranks.decide(|| prepare_open(name, flags))) {
+            Err(failure) => refuse(failure),
+            Ok(true) => natively(fapl, open),
+            Ok(false) => match open(fapl) {
                 ..0 if is_bypassing() && cause_has(&["container open", "DER_NONEXIST"]) => {
-                    refuse(io::Error::from_raw_os_error(libc::ENOENT))
+                    refuse(errno(name, libc::ENOENT))
                 }
                 file => file,
             },
         },
     }
+}
+
+/// The file is open when it returns, as a native one is.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn H5Fopen_async(
+    file: Name,
+    function: Name,
+    line: c_uint,
+    name: Name,
+    flags: c_uint,
+    fapl: Id,
+    events: Id,
+) -> Id {
+    // SAFETY: the contract.
+    unsafe {
+        match access(fapl) {
+            Access::OtherConnector => hdf5::H5Fopen_async(file, function, line, name, flags, fapl, events),
+            Access::Daos | Access::NativeDriver => H5Fopen(name, flags, fapl),
+        }
+    }
+}
+
+/// Whether the file is a native one.
+fn prepare_open(name: &CStr, flags: c_uint) -> Outcome<bool> {
+    let entry = match found(name).map_err(|error| failure(name, &error))? {
+        Found::Link(entry) => entry,
+        other => return Ok(matches!(other, Found::Ordinary)),
+    };
+    let writes = flags & H5F_ACC_RDWR != 0;
+    match entry.origin() {
+        Origin::Copy { original, is_current } if writes || !is_current => {
+            let consequence =
+                if writes { "writing would change that" } else { "that has been opened for writing since" };
+            let text = format!(
+                "{name:?} is a copy of the name {original:?}, without its data, and {consequence}. To copy a file of the connector, \
+                 use `daos container clone` or h5py's copy()"
+            );
+            return Err(Failure::new(Kind::File, text));
+        }
+        origin if writes => entry.stamp(&origin),
+        _ => {}
+    }
+    Ok(false)
 }
 
 #[unsafe(no_mangle)]
@@ -72,33 +130,135 @@ unsafe extern "C" fn H5Fcreate(name: *const c_char, flags: c_uint, fcpl: Id, fap
     // SAFETY: the contract.
     let Some(name) = (unsafe { text(name) }) else { return create(fapl) };
     match access(fapl) {
-        Access::OtherConnector | Access::Collective => create(fapl),
+        Access::OtherConnector => create(fapl),
         Access::NativeDriver => natively(fapl, create),
-        Access::Daos => {
-            let refuse = |error| fail("unable to create file", name, &error);
-            if let Err(error) = make_way(name, flags) {
-                return refuse(error);
-            }
-            match create(fapl) {
-                ..0 if is_bypassing() && cause_has(&["already exists"]) => {
-                    refuse(io::Error::from_raw_os_error(libc::EEXIST))
-                }
-                ..0 if std::env::var_os("DAOS_POOL").is_none() && cause_has(&["pool"]) => {
-                    let cause = format!("{name:?} is not on a mount, and no pool is named: give daos_hdf5 --pool");
-                    errors::fail(Kind::File, "unable to create file", &cause).into()
-                }
-                file => file,
-            }
+        Access::Daos => create_container(name, flags, fcpl, fapl)
+            .unwrap_or_else(|failure| errors::fail(Kind::File, "unable to create file", &failure.text).into()),
+    }
+}
+
+/// As [`H5Fopen_async`].
+#[unsafe(no_mangle)]
+unsafe extern "C" fn H5Fcreate_async(
+    file: Name,
+    function: Name,
+    line: c_uint,
+    name: Name,
+    flags: c_uint,
+    fcpl: Id,
+    fapl: Id,
+    events: Id,
+) -> Id {
+    // SAFETY: the contract.
+    unsafe {
+        match access(fapl) {
+            Access::OtherConnector => hdf5::H5Fcreate_async(file, function, line, name, flags, fcpl, fapl, events),
+            Access::Daos | Access::NativeDriver => H5Fcreate(name, flags, fcpl, fapl),
         }
     }
+}
+
+fn create_container(name: &CStr, flags: c_uint, fcpl: Id, fapl: Id) -> Outcome<Id> {
+    let ranks = ranks_of(fapl)?;
+    let (mut inherited, mut replaced) = (None, None);
+    ranks.lead(|| {
+        if has_entry(name) {
+            inherited = with_inherited_redundancy(name, fcpl, fapl)?;
+            replaced = make_way(name, flags)?;
+        }
+        Ok(())
+    })?;
+    // The connector doesn't follow a symbolic link whose target is missing.
+    let target = replaced.as_ref().filter(|_| path(name).is_symlink()).map(|replaced| c_path(&replaced.path));
+    let fcpl = inherited.as_ref().map_or(fcpl, |(fcpl, _)| fcpl.0);
+    // SAFETY: a string; HDF5 checks IDs.
+    let file = unsafe { hdf5::H5Fcreate(target.as_deref().unwrap_or(name).as_ptr(), flags, fcpl, fapl) };
+    if file < 0 {
+        hdf5::preserving_errors(|| replaced.into_iter().for_each(Replaced::restore));
+        if is_bypassing() && cause_has(&["already exists"]) {
+            return Err(errno(name, libc::EEXIST));
+        }
+        if std::env::var_os("DAOS_POOL").is_none() && cause_has(&["pool"]) {
+            return Err(Failure::new(
+                Kind::File,
+                format!("{name:?} is not on a mount, and no pool is named: give daos_hdf5 --pool"),
+            ));
+        }
+        hdf5::preserving_errors(|| drop(ranks));
+        return Ok(file);
+    }
+    _ = ranks.lead(|| {
+        if let Ok(Found::Link(entry)) = found(name) {
+            entry.stamp(&Origin::Creator);
+        }
+        replaced.into_iter().for_each(Replaced::remove);
+        Ok(())
+    });
+    Ok(file)
+}
+
+/// A copy of creation properties with the redundancy of the mount that the file is to be on, and the text that it points to. `None` if
+/// there is nothing to inherit, or if the program has chosen a redundancy or an object class.
+fn with_inherited_redundancy(name: &CStr, fcpl: Id, fapl: Id) -> Outcome<Option<(Open, CString)>> {
+    let fcpl = if fcpl == DEFAULT { hdf5::global(c"H5P_LST_FILE_CREATE_ID_g") } else { fcpl };
+    let given = text_property(fcpl, CONTAINER_PROPERTIES)
+        .or_else(|| std::env::var("HDF5_DAOS_FILE_PROP").ok())
+        .unwrap_or_default();
+    let is_given = |names: &[&str]| {
+        given.split(';').any(|item| names.contains(&item.split(':').next().unwrap_or_default().trim()))
+    };
+    let has_class = [fcpl, or_default(fapl)].into_iter().any(|list| text_property(list, OBJECT_CLASS).is_some());
+    if is_given(&["rd_fac", "rf"]) || has_class || std::env::var_os("HDF5_DAOS_OBJ_CLASS").is_some() {
+        return Ok(None);
+    }
+    let Some(directory) = directory_of(name).canonicalize().ok().and_then(|it| MountedDirectory::at(&it)) else {
+        return Ok(None);
+    };
+    let mut properties = directory.inherited_properties().map_err(|failure| {
+        let text = format!(
+            "the redundancy of the mount of {name:?} can't be read: {}. Set HDF5_DAOS_FILE_PROP=rd_fac:N",
+            failure.text
+        );
+        Failure::new(Kind::File, text)
+    })?;
+    if properties.is_empty() {
+        return Ok(None);
+    }
+    if is_given(&["rd_lvl", "rf_lvl"]) {
+        properties.retain(|property| !property.starts_with("rd_lvl"));
+    }
+    properties.push(given);
+    let text = CString::new(properties.join(";")).unwrap_or_default();
+    // SAFETY: HDF5 checks IDs; a string.
+    unsafe {
+        let copy = Open::checked(hdf5::H5Pcopy(fcpl))?;
+        called(connector::H5daos_set_prop(copy.0, text.as_ptr()))?;
+        Ok(Some((copy, text)))
+    }
+}
+
+/// A string that the connector has put into a property list, unless it is empty.
+fn text_property(list: Id, property: &CStr) -> Option<String> {
+    let mut value: *const c_char = std::ptr::null();
+    // SAFETY: HDF5 checks IDs; these properties are strings.
+    unsafe {
+        let is_set = hdf5::H5Pexist(list, property.as_ptr()) > 0
+            && hdf5::H5Pget(list, property.as_ptr(), (&raw mut value).cast()) >= 0;
+        text(value).filter(|_| is_set).map(|text| text.to_string_lossy().into_owned())
+    }
+}
+
+fn ranks_of(fapl: Id) -> Outcome<Ranks> {
+    fork::attach_child()?;
+    Ranks::of(or_default(fapl))
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn H5Fis_hdf5(name: *const c_char) -> c_int {
     // SAFETY: the contract.
     unsafe {
-        match text(name).filter(|_| matches!(access(DEFAULT), Access::Daos)).map(entry) {
-            Some(Ok(Entry::Ordinary)) => natively(DEFAULT, |fapl| hdf5::H5Fis_accessible(name, fapl)),
+        match text(name).filter(|_| matches!(access(DEFAULT), Access::Daos)).map(found) {
+            Some(Ok(Found::Ordinary)) => natively(DEFAULT, |fapl| hdf5::H5Fis_accessible(name, fapl)),
             _ => hdf5::H5Fis_hdf5(name),
         }
     }
@@ -123,9 +283,12 @@ fn cause_has(words: &[&str]) -> bool {
     errors::cause(DEFAULT).is_some_and(|cause| words.iter().all(|word| cause.text.contains(word)))
 }
 
-fn fail(what: &str, name: &CStr, error: &io::Error) -> Id {
-    let errno = error.raw_os_error().unwrap_or(libc::EIO);
-    errors::fail(Kind::File, what, &format!("name = {name:?}, errno = {errno}: {error}")).into()
+fn failure(name: &CStr, error: &io::Error) -> Failure {
+    Failure::new(Kind::File, format!("name = {name:?}, errno = {}: {error}", error.raw_os_error().unwrap_or(libc::EIO)))
+}
+
+fn errno(name: &CStr, errno: c_int) -> Failure {
+    failure(name, &io::Error::from_raw_os_error(errno))
 }
 
 fn or_default(fapl: Id) -> Id {
@@ -155,19 +318,9 @@ fn access(fapl: Id) -> Access {
         if chosen != daos {
             return Access::OtherConnector;
         }
-        if hdf5::H5Pget_driver(fapl) == hdf5::H5Pget_driver(or_default(DEFAULT)) {
-            return Access::Daos;
-        }
-        if has_mpi_driver(fapl) { Access::Collective } else { Access::NativeDriver }
+        let is_default = hdf5::H5Pget_driver(fapl) == hdf5::H5Pget_driver(or_default(DEFAULT));
+        if is_default || has_mpi_driver(fapl) { Access::Daos } else { Access::NativeDriver }
     }
-}
-
-/// Whether a file access property list has a driver such as `mpio`.
-pub fn has_mpi_driver(fapl: Id) -> bool {
-    let mut features = 0;
-    // SAFETY: HDF5 checks IDs; a place for the flags.
-    errors::silently(|| unsafe { hdf5::H5FDdriver_query(hdf5::H5Pget_driver(fapl), &mut features) });
-    features & H5FD_FEAT_HAS_MPI != 0
 }
 
 /// Calls a function with a copy of a property list that names the native connector.
@@ -182,32 +335,65 @@ fn natively<T>(fapl: Id, call: impl FnOnce(Id) -> T) -> T {
     call(copy.0)
 }
 
-fn entry(name: &CStr) -> io::Result<Entry> {
-    if is_bypassing() || name.to_bytes().starts_with(b"daos://") || !fs::metadata(path(name))?.is_file() {
-        return Ok(Entry::Other);
-    }
-    // SAFETY: strings; without a buffer only the size is asked for.
-    if unsafe { libc::getxattr(name.as_ptr(), c"user.daos".as_ptr(), std::ptr::null_mut(), 0) } >= 0 {
-        return Ok(Entry::Link);
-    }
-    match io::Error::last_os_error() {
-        error if matches!(error.raw_os_error(), Some(libc::ENODATA | libc::ENOTSUP)) => Ok(Entry::Ordinary),
-        error => Err(error),
-    }
+fn has_entry(name: &CStr) -> bool {
+    !is_bypassing() && !name.to_bytes().starts_with(b"daos://")
 }
 
-/// Prepares a path for a new file, which the connector creates only where nothing is, or a link that it may replace.
-fn make_way(name: &CStr, flags: c_uint) -> io::Result<()> {
-    let path = path(name);
-    match entry(name) {
+fn directory_of(name: &CStr) -> &Path {
+    path(name).parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
+}
+
+fn found(name: &CStr) -> io::Result<Found> {
+    if !has_entry(name) || !fs::metadata(path(name))?.is_file() {
+        return Ok(Found::Other);
+    }
+    Ok(Entry::at(path(name))?.map_or(Found::Ordinary, Found::Link))
+}
+
+/// Prepares a path for a new file, which the connector creates only where nothing is.
+fn make_way(name: &CStr, flags: c_uint) -> Outcome<Option<Replaced>> {
+    let refuse = |error| failure(name, &error);
+    let is_creator = match found(name) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            path.parent().filter(|parent| *parent != Path::new("")).map_or(Ok(()), |parent| parent.metadata().map(drop))
+            return directory_of(name).metadata().map(|_| None).map_err(refuse);
         }
-        Err(error) => Err(error),
-        Ok(Entry::Other) => Ok(()),
-        Ok(_) if flags & H5F_ACC_TRUNC == 0 => Err(io::Error::from_raw_os_error(libc::EEXIST)),
-        Ok(Entry::Link) => writable(path),
-        Ok(Entry::Ordinary) => writable(path).and_then(|()| fs::remove_file(path)),
+        Err(error) => return Err(refuse(error)),
+        Ok(Found::Other) => return Ok(None),
+        Ok(_) if flags & H5F_ACC_TRUNC == 0 => return Err(errno(name, libc::EEXIST)),
+        Ok(Found::Ordinary) => false,
+        Ok(Found::Link(entry)) => {
+            let origin = entry.origin();
+            let opens = entry.file_number().map(handles::files_numbered).unwrap_or_default();
+            if !matches!(origin, Origin::Copy { .. }) && opens.iter().any(|file| file.fork_depth == fork::depth()) {
+                return Err(Failure::new(Kind::File, "unable to truncate a file which is already open"));
+            }
+            matches!(origin, Origin::Creator)
+        }
+    };
+    let path = writable(path(name)).and_then(|()| path(name).canonicalize()).map_err(refuse)?;
+    let aside = path.with_file_name(format!(".daos_hdf5-replaced-{:x}", random_number()));
+    fs::rename(&path, &aside).map_err(refuse)?;
+    Ok(Some(Replaced { path, aside, is_creator }))
+}
+
+impl Replaced {
+    fn restore(self) {
+        if let Err(error) = fs::rename(&self.aside, &self.path) {
+            errors::warn(&format!("{:?} is now {:?}, and can't be renamed back: {error}", self.path, self.aside));
+        }
+    }
+
+    fn remove(self) {
+        // The connector leaves the entry if its container is gone already.
+        if self.is_creator {
+            // SAFETY: a string; HDF5 checks IDs.
+            errors::silently(|| unsafe { hdf5::H5Fdelete(c_path(&self.aside).as_ptr(), DEFAULT) });
+        }
+        if let Err(error) = fs::remove_file(&self.aside)
+            && error.kind() != ErrorKind::NotFound
+        {
+            errors::warn(&format!("the earlier {:?} stays as {:?}: {error}", self.path, self.aside));
+        }
     }
 }
 

@@ -1,24 +1,28 @@
 //! `libdaos_hdf5.so`: what h5py needs and HDF5's DAOS connector lacks. `daos_hdf5` puts it into a program in two roles.
 //!
 //! As a preloaded library it interposes functions of HDF5's API. As an HDF5 plugin it loads the connector and registers it
-//! with a few callbacks replaced. Objects of other connectors go to HDF5 unchanged. It links with neither HDF5 nor libdaos:
+//! with most callbacks replaced. Objects of other connectors go to HDF5 unchanged. It links with neither HDF5 nor libdaos:
 //! both are found in the process.
 //!
 //! | file | idea |
 //! |---|---|
-//! | `types`, `loader`, `hdf5` | HDF5's ABI; the libraries of the process; HDF5's own functions |
-//! | `errors` | the connector's errors on HDF5's error stack |
-//! | `connector` | the connector's class, loaded from its library |
+//! | `types`, `vol` | HDF5's ABI; the arguments of a connector's callbacks |
+//! | `loader`, `hdf5`, `libdaos` | the libraries of the process; their functions |
+//! | `random` | numbers that tell instances apart |
+//! | `errors` | failures, and the connector's errors on HDF5's error stack |
 //! | `fork` | attaching a forked child, and what it may not do with inherited files |
-//! | `file_ids` | `H5Iget_file_id` after the file's ID was closed; `H5F_OBJ_LOCAL` |
-//! | `plugin` | the class that HDF5 registers |
-//! | `files` | which files go to the connector; errno |
-//! | `links`, `objects`, `visits` | deprecated calls that HDF5 serves only for native files |
-//! | `names` | `H5Iget_name` |
-//! | `references`, `datasets`, `attributes` | what the connector lacks, refused with a reason |
-//! | `selections` | the offsets of selections |
 //! | `ranks` | the MPI ranks of a collective call |
-//! | `extents` | erasing what shrinking cuts off |
+//! | `encodings`, `selections`, `datasets` | HDF5's encodings; the dataspaces of transfers; filters and fill values |
+//! | `references` | what the connector lacks, refused with a reason |
+//! | `store` | links, attributes and counts in the connector's format, changed by transactions |
+//! | `connector` | the connector's class, loaded from its library |
+//! | `handles` | what the process has open, and what the handles of an object share |
+//! | `beside_native` | keeping HDF5 from taking the connector's objects for native ones |
+//! | `callbacks`, `plugin` | the class that HDF5 registers |
+//! | `mounts`, `entries` | the redundancy of a mount; a file's entry, and copies of it |
+//! | `files` | which files go to the connector; errno |
+//! | `file_ids` | `H5F_OBJ_LOCAL` |
+//! | `links`, `objects` | deprecated calls that HDF5 serves only for native files |
 //! | `copy`, `contents` | `H5Ocopy`: the hierarchy; the values |
 //! | `maps` | the one function of the map API that the connector calls |
 //!
@@ -27,25 +31,31 @@
 //! SAFETY comments call it "the contract".
 #![allow(non_snake_case)]
 
-mod attributes;
+mod beside_native;
+mod callbacks;
 mod connector;
 mod contents;
 mod copy;
 mod datasets;
+mod encodings;
+mod entries;
 mod errors;
-mod extents;
 mod file_ids;
 mod files;
 mod fork;
+mod handles;
 mod hdf5;
+mod libdaos;
 mod links;
 mod loader;
 mod maps;
-mod names;
+mod mounts;
 mod objects;
 mod plugin;
+mod random;
 mod ranks;
 mod references;
 mod selections;
+mod store;
 mod types;
-mod visits;
+mod vol;

@@ -67,3 +67,28 @@ pub fn fatal(reason: &str) -> ! {
     // SAFETY: no exit handlers, since HDF5's would wait for a lock that this thread holds.
     unsafe { libc::_exit(1) }
 }
+
+/// Declares functions that `$resolve` finds by their names, at first use.
+macro_rules! functions {
+    (from $resolve:ident; $(fn $name:ident($($parameter:ident: $kind:ty),*) -> $result:ty;)*) => {$(
+        /// # Safety
+        /// As its library documents it.
+        #[allow(clippy::too_many_arguments)]
+        pub unsafe fn $name($($parameter: $kind),*) -> $result {
+            use std::sync::atomic::{AtomicPtr, Ordering};
+            static ADDRESS: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+            let mut address = ADDRESS.load(Ordering::Relaxed);
+            if address.is_null() {
+                let name = CStr::from_bytes_with_nul(concat!(stringify!($name), "\0").as_bytes());
+                address = $resolve(name.unwrap_or_default()).as_ptr();
+                ADDRESS.store(address, Ordering::Relaxed);
+            }
+            // SAFETY: the function has this signature, and the caller keeps its contract.
+            unsafe {
+                std::mem::transmute::<*mut c_void, unsafe extern "C" fn($($kind),*) -> $result>(address)($($parameter),*)
+            }
+        }
+    )*};
+}
+
+pub(crate) use functions;

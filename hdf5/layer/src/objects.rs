@@ -1,13 +1,14 @@
 //! The calls of HDF5 1.10 for an object's info, which h5py makes, on those of 1.12. A token's first word stands for an
 //! address. Times and the fields of the native format are 0: the connector stores none.
 
+use crate::callbacks::listings;
+use crate::hdf5;
 use crate::types::{
     DEFAULT, GroupStat, H5O_INFO_BASIC, H5O_INFO_NUM_ATTRS, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status,
 };
-use crate::{hdf5, links};
 use std::ffi::{CStr, c_char, c_int, c_uint};
 
-const FIELDS: c_uint = H5O_INFO_BASIC | H5O_INFO_NUM_ATTRS;
+pub const FIELDS: c_uint = H5O_INFO_BASIC | H5O_INFO_NUM_ATTRS;
 
 /// The info as HDF5 1.10 has it.
 pub fn old(info: &ObjectInfo) -> OldObjectInfo {
@@ -115,8 +116,8 @@ fn link_stat(at: Id, name: &CStr) -> Option<GroupStat> {
         return None;
     }
     let kind = match link.kind {
-        links::HARD => return object_stat(at, name),
-        links::SOFT => H5G_LINK,
+        listings::HARD => return object_stat(at, name),
+        listings::SOFT => H5G_LINK,
         _ => H5G_UDLINK,
     };
     let file_number = object_stat(at, c".")?.file_number;
@@ -132,21 +133,12 @@ fn object_stat(at: Id, name: &CStr) -> Option<GroupStat> {
 
 /// The identity, type and link count of an object; `None` leaves the cause on the error stack.
 pub fn basic_info(at: Id, name: &CStr) -> Option<ObjectInfo> {
-    info_with(at, name, H5O_INFO_BASIC)
-}
-
-/// As [`basic_info`], with the number of attributes.
-pub fn full_info(at: Id, name: &CStr) -> Option<ObjectInfo> {
-    info_with(at, name, FIELDS)
-}
-
-fn info_with(at: Id, name: &CStr, fields: c_uint) -> Option<ObjectInfo> {
     let mut info = ObjectInfo::default();
     // SAFETY: a string and a place.
     let status = unsafe {
         match name.to_bytes() {
-            b"." => hdf5::H5Oget_info3(at, &mut info, fields),
-            _ => hdf5::H5Oget_info_by_name3(at, name.as_ptr(), &mut info, fields, DEFAULT),
+            b"." => hdf5::H5Oget_info3(at, &mut info, H5O_INFO_BASIC),
+            _ => hdf5::H5Oget_info_by_name3(at, name.as_ptr(), &mut info, H5O_INFO_BASIC, DEFAULT),
         }
     };
     (status >= 0).then_some(info)

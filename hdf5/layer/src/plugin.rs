@@ -1,14 +1,12 @@
-//! The HDF5 plugin: the connector's class, under the connector's name, with some callbacks wrapped.
+//! The HDF5 plugin: the connector's class, under the connector's name, with most callbacks replaced.
 
-use crate::connector::{self, Class, Item, Opaque, Request};
+use crate::callbacks::{attribute_values, attributes, datasets, extents, files, links, listings, objects};
+use crate::connector::{self, Class};
 use crate::loader::{self, fatal};
-use crate::types::{FAILED, Id, Status};
-use crate::{file_ids, fork};
-use std::ffi::{c_char, c_int, c_uint};
-use std::ptr::null_mut;
+use crate::types::{Id, Status};
+use crate::{beside_native, fork};
+use std::ffi::c_int;
 use std::sync::OnceLock;
-
-type Name = *const c_char;
 
 #[unsafe(no_mangle)]
 extern "C" fn H5PLget_plugin_type() -> c_int {
@@ -27,16 +25,41 @@ extern "C" fn H5PLget_plugin_info() -> *const Class {
         ));
     }
     class.initialize = initialize;
-    class.file_create = file_create;
-    class.file_open = file_open;
-    class.file_close = file_ids::close;
-    class.dataset_create = dataset_create;
-    class.datatype_commit = datatype_commit;
-    class.group_create = group_create;
-    class.link_create = link_create;
-    class.link_copy = link_copy;
-    class.link_move = link_move;
-    class.object_copy = object_copy;
+    class.get_object = Some(beside_native::get_object);
+    class.attribute_create = attributes::create;
+    class.attribute_open = attributes::open;
+    class.attribute_read = attribute_values::read;
+    class.attribute_write = attribute_values::write;
+    class.attribute_get = attributes::get;
+    class.attribute_specific = attributes::specific;
+    class.attribute_close = attributes::close;
+    class.dataset_create = datasets::create;
+    class.dataset_open = objects::open_dataset;
+    class.dataset_read = datasets::read;
+    class.dataset_write = datasets::write;
+    class.dataset_get = extents::get;
+    class.dataset_specific = extents::specific;
+    class.dataset_close = files::close_dataset;
+    class.datatype_commit = objects::commit_datatype;
+    class.datatype_open = objects::open_datatype;
+    class.datatype_close = files::close_datatype;
+    class.file_create = files::create;
+    class.file_open = files::open;
+    class.file_specific = files::specific;
+    class.file_close = files::close;
+    class.group_create = objects::create_group;
+    class.group_open = objects::open_group;
+    class.group_get = listings::get_group;
+    class.group_close = files::close_group;
+    class.link_create = links::create;
+    class.link_copy = links::copy;
+    class.link_move = links::relocate;
+    class.link_get = listings::get;
+    class.link_specific = listings::specific;
+    class.object_open = objects::open;
+    class.object_get = objects::get;
+    class.object_specific = objects::specific;
+    class.blob_get = attribute_values::get_blob;
     CLASS.get_or_init(|| class)
 }
 
@@ -58,46 +81,4 @@ unsafe extern "C" fn initialize(vipl: Id) -> Status {
                 .into()
         }
     })
-}
-
-unsafe extern "C" fn file_create(name: Name, flags: c_uint, fcpl: Id, fapl: Id, dxpl: Id, request: Request) -> Item {
-    // SAFETY: the contract.
-    fork::opened(unsafe { (connector::class().file_create)(name, flags, fcpl, fapl, dxpl, request) })
-}
-
-unsafe extern "C" fn file_open(name: Name, flags: c_uint, fapl: Id, dxpl: Id, request: Request) -> Item {
-    // SAFETY: the contract.
-    fork::opened(unsafe { (connector::class().file_open)(name, flags, fapl, dxpl, request) })
-}
-
-/// Callbacks that may create objects, if only intermediate groups, in the file of one of their arguments.
-macro_rules! adding {
-    ($(fn $name:ident($($parameter:ident: $kind:ty),*) -> $result:ty, to $item:expr, else $failure:expr;)*) => {$(
-        unsafe extern "C" fn $name($($parameter: $kind),*) -> $result {
-            let item = $item;
-            // SAFETY: the contract.
-            if !unsafe { fork::may_add_to(item) } {
-                return $failure;
-            }
-            // SAFETY: the contract.
-            unsafe { (connector::class().$name)($($parameter),*) }
-        }
-    )*};
-}
-
-adding! {
-    fn dataset_create(item: Item, at: Opaque, name: Name, lcpl: Id, datatype: Id, space: Id, dcpl: Id, dapl: Id, dxpl: Id,
-        request: Request) -> Item, to item, else null_mut();
-    fn datatype_commit(item: Item, at: Opaque, name: Name, datatype: Id, lcpl: Id, tcpl: Id, tapl: Id, dxpl: Id,
-        request: Request) -> Item, to item, else null_mut();
-    fn group_create(item: Item, at: Opaque, name: Name, lcpl: Id, gcpl: Id, gapl: Id, dxpl: Id, request: Request) -> Item,
-        to item, else null_mut();
-    fn link_create(link: Opaque, item: Item, at: Opaque, lcpl: Id, lapl: Id, dxpl: Id, request: Request) -> Status,
-        to item, else FAILED;
-    fn link_copy(from: Item, source: Opaque, to: Item, target: Opaque, lcpl: Id, lapl: Id, dxpl: Id, request: Request)
-        -> Status, to if to.is_null() { from } else { to }, else FAILED;
-    fn link_move(from: Item, source: Opaque, to: Item, target: Opaque, lcpl: Id, lapl: Id, dxpl: Id, request: Request)
-        -> Status, to if to.is_null() { from } else { to }, else FAILED;
-    fn object_copy(from: Item, source: Opaque, source_name: Name, to: Item, target: Opaque, target_name: Name, ocpypl: Id,
-        lcpl: Id, dxpl: Id, request: Request) -> Status, to to, else FAILED;
 }

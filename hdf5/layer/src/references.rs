@@ -1,17 +1,20 @@
 //! The references of HDF5 1.10, which h5py uses, hold addresses of the native format. They are refused here, because HDF5's own
 //! refusal (1.14.5, 1.14.6) damages the thread's error stack for good: later errors have no text, and printing one never ends.
 
-use crate::errors::{self, Kind};
+use crate::errors::{self, Failure, Kind, Outcome};
 use crate::hdf5;
-use crate::types::{H5T_REFERENCE, Id, Status};
+use crate::types::{H5T_COMPOUND, H5T_REFERENCE, Id, Status};
 use std::ffi::{c_char, c_int, c_void};
 
 /// The cause that is given.
-pub const REFUSAL: &str = "the DAOS connector has no references of this kind: store the object's name";
+const REFUSAL: &str = "the DAOS connector has no references of this kind: store the object's name";
 
-/// Whether a datatype has such references; the connector crashes on one that does.
-pub fn are_in(datatype: Id) -> bool {
-    const H5T_COMPOUND: c_int = 6;
+/// Refuses a datatype that has such references; the connector crashes on one.
+pub fn refuse_in(datatype: Id) -> Outcome<()> {
+    if are_in(datatype) { Err(Failure::new(Kind::Unsupported, REFUSAL)) } else { Ok(()) }
+}
+
+fn are_in(datatype: Id) -> bool {
     let are_in_part = |part| hdf5::Open::new(part).is_some_and(|part| are_in(part.0));
     // SAFETY: HDF5 checks IDs.
     unsafe {

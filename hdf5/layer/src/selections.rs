@@ -1,12 +1,16 @@
-//! Selections with an offset (`H5Soffset_simple`), by which h5py broadcasts, as in `dataset[:] = 0`. The connector ignores the
-//! offset, and would write each row over the first. It is given a selection that was moved instead.
+//! The dataspaces of reads and writes. The connector takes a selection beyond its extent for valid. It also ignores the offset
+//! (`H5Soffset_simple`), by which h5py broadcasts, as in `dataset[:] = 0`, and would write each row over the first.
 
-use crate::hdf5::{self, Open, done};
-use crate::types::{FAILED, Id, RANK_MAX, Status, id_type};
-use std::ffi::c_void;
+use crate::errors::{Failure, Kind, Outcome, called};
+use crate::hdf5::{self, Open};
+use crate::types::{Id, RANK_MAX, id_type};
+use std::ptr::null;
 
-/// A copy of a dataspace with its offset applied, or `Some(None)` if it has none. `None` leaves the cause on the error stack.
-fn moved(space: Id) -> Option<Option<Open>> {
+/// Bytes of a dataset that are in memory at a time, not counting what has variable length.
+pub const BLOCK_BYTES: u64 = 16 << 20;
+
+/// Checks a selection, and gives a copy with its offset applied if it has one.
+pub fn checked(space: Id) -> Outcome<Option<Open>> {
     const H5S_SEL_POINTS: i32 = 1;
     const H5S_SEL_HYPERSLABS: i32 = 2;
     let (mut shifted, mut plain, mut end) = ([0; RANK_MAX], [0; RANK_MAX], [0; RANK_MAX]);
@@ -16,49 +20,55 @@ fn moved(space: Id) -> Option<Option<Open>> {
             || !matches!(hdf5::H5Sget_select_type(space), H5S_SEL_POINTS | H5S_SEL_HYPERSLABS)
             || hdf5::H5Sget_select_npoints(space) <= 0
         {
-            return Some(None);
+            return Ok(None);
+        }
+        if hdf5::H5Sselect_valid(space) <= 0 {
+            return Err(Failure::new(Kind::Connector, "selection + offset not within extent"));
         }
         // HDF5 has no call that gives the offset, but bounds include it.
-        let copy = Open::new(hdf5::H5Scopy(space))?;
-        done(hdf5::H5Soffset_simple(copy.0, [0; RANK_MAX].as_ptr()))?;
-        done(hdf5::H5Sget_select_bounds(space, shifted.as_mut_ptr(), end.as_mut_ptr()))?;
-        done(hdf5::H5Sget_select_bounds(copy.0, plain.as_mut_ptr(), end.as_mut_ptr()))?;
+        let copy = Open::checked(hdf5::H5Scopy(space))?;
+        called(hdf5::H5Soffset_simple(copy.0, [0; RANK_MAX].as_ptr()))?;
+        called(hdf5::H5Sget_select_bounds(space, shifted.as_mut_ptr(), end.as_mut_ptr()))?;
+        called(hdf5::H5Sget_select_bounds(copy.0, plain.as_mut_ptr(), end.as_mut_ptr()))?;
         if shifted == plain {
-            return Some(None);
+            return Ok(None);
         }
         let back: [i64; RANK_MAX] = std::array::from_fn(|axis| plain[axis].wrapping_sub(shifted[axis]).cast_signed());
-        done(hdf5::H5Sselect_adjust(copy.0, back.as_ptr()))?;
-        Some(Some(copy))
+        called(hdf5::H5Sselect_adjust(copy.0, back.as_ptr()))?;
+        Ok(Some(copy))
     }
 }
 
-/// Calls a transfer with the dataspaces in memory and in the file.
-fn without_offsets(dataset: Id, spaces: [Id; 2], transfer: impl FnOnce([Id; 2]) -> Status) -> Status {
-    if !hdf5::is_daos(dataset) {
-        return transfer(spaces);
+/// The number of selected elements.
+pub fn count(selection: Id) -> Outcome<u64> {
+    // SAFETY: HDF5 checks IDs.
+    u64::try_from(unsafe { hdf5::H5Sget_select_npoints(selection) }).map_err(|_| Failure::from_stack())
+}
+
+/// What `H5S_BLOCK` stands for: the selected elements, one after another.
+pub fn block_for(selection: Id) -> Outcome<Open> {
+    // SAFETY: one number for one axis.
+    Open::checked(unsafe { hdf5::H5Screate_simple(1, &count(selection)?, null()) })
+}
+
+/// Start and extent of blocks of at most so many elements, or of one, that cover a shape in row-major order.
+pub fn blocks(shape: &[u64], elements: u64) -> impl Iterator<Item = (Vec<u64>, Vec<u64>)> {
+    let mut left = elements;
+    let mut block = shape.to_vec();
+    for extent in block.iter_mut().rev() {
+        *extent = left.min(*extent).max(1);
+        left /= *extent;
     }
-    let Some(memory) = moved(spaces[0]) else { return FAILED };
-    let Some(file) = moved(spaces[1]) else { return FAILED };
-    transfer([memory.as_ref().map_or(spaces[0], |copy| copy.0), file.as_ref().map_or(spaces[1], |copy| copy.0)])
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn H5Dread(dataset: Id, datatype: Id, memory: Id, file: Id, dxpl: Id, buffer: *mut c_void) -> Status {
-    // SAFETY: the contract.
-    let read = |[memory, file]: [Id; 2]| unsafe { hdf5::H5Dread(dataset, datatype, memory, file, dxpl, buffer) };
-    without_offsets(dataset, [memory, file], read)
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn H5Dwrite(
-    dataset: Id,
-    datatype: Id,
-    memory: Id,
-    file: Id,
-    dxpl: Id,
-    buffer: *mut c_void,
-) -> Status {
-    // SAFETY: the contract.
-    let write = |[memory, file]: [Id; 2]| unsafe { hdf5::H5Dwrite(dataset, datatype, memory, file, dxpl, buffer) };
-    without_offsets(dataset, [memory, file], write)
+    let mut next = (!shape.is_empty() && !shape.contains(&0)).then(|| vec![0; shape.len()]);
+    std::iter::from_fn(move || {
+        let start = next.take()?;
+        let count = (0..shape.len()).map(|axis| block[axis].min(shape[axis] - start[axis])).collect();
+        next = (0..shape.len()).rfind(|&axis| shape[axis] - start[axis] > block[axis]).map(|axis| {
+            let mut next = start.clone();
+            next[axis] += block[axis];
+            next[axis + 1..].fill(0);
+            next
+        });
+        Some((start, count))
+    })
 }

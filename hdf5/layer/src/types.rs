@@ -21,10 +21,14 @@ pub mod id_type {
     pub const DATATYPE: c_int = 3;
     pub const DATASPACE: c_int = 4;
     pub const DATASET: c_int = 5;
+    pub const MAP: c_int = 6;
+    pub const ATTRIBUTE: c_int = 7;
 }
 
 /// `H5S_MAX_RANK`.
 pub const RANK_MAX: usize = 32;
+pub const H5F_ACC_RDWR: c_uint = 1;
+pub const H5T_COMPOUND: c_int = 6;
 pub const H5T_REFERENCE: c_int = 7;
 pub const H5_INDEX_NAME: c_int = 0;
 pub const H5_INDEX_CRT_ORDER: c_int = 1;
@@ -34,6 +38,14 @@ pub const H5_ITER_NATIVE: c_int = 2;
 pub const H5O_TYPE_GROUP: c_int = 0;
 pub const H5O_INFO_BASIC: c_uint = 1;
 pub const H5O_INFO_NUM_ATTRS: c_uint = 4;
+
+/// An order of links or attributes: `H5_index_t` and `H5_iter_order_t`.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct Order {
+    pub index: c_int,
+    pub direction: c_int,
+}
 
 /// `H5L_info1_t` with an address as `Target`, `H5L_info2_t` with a token. Of other links than hard ones, the target's first
 /// word is the size of the value.
