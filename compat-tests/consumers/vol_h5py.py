@@ -22,6 +22,8 @@ import vol_checks.structure  # noqa: E402  after the line above, which keeps the
 import vol_checks.data  # noqa: E402
 import vol_checks.everyday  # noqa: E402
 import vol_checks.connector  # noqa: E402
+import vol_checks.company  # noqa: E402
+import vol_checks.entries  # noqa: E402
 import vol_checks.types  # noqa: E402, F401
 from vol_checks import CHECKS, SEED  # noqa: E402
 

@@ -1,0 +1,211 @@
+"""Files of the connector in company: other processes, MPI ranks, native files, and the connector without daos_hdf5."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+import h5py
+import numpy as np
+
+from vol_checks import expect
+from vol_checks.connector import daos_check, refused
+
+PRELUDE = "import ctypes, os, sys, h5py, numpy as np\npath = sys.argv[1]\n"
+
+
+def command(program, path):
+    return [sys.executable, "-c", PRELUDE + program, path]
+
+
+def started(program, path):
+    """A process that has printed its first line."""
+    process = subprocess.Popen(command(program, path), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    expect(process.stdout.readline(), "ready\n")
+    return process
+
+
+def count_objects(path):
+    listed = subprocess.check_output(["daos", "--json", "container", "list-objects", "--path", path])
+    return len(json.loads(listed)["response"])
+
+
+@daos_check
+def deleted_objects_are_freed(path):
+    with h5py.File(path, "w") as f:
+        f["kept"] = 1
+        before = count_objects(path)
+        f["tree/a/b"], f["tree/c"], f["tree/again"] = [1, 2], [3], f["kept"]
+        held = f["tree/a/b"]
+        del f["tree"]
+        expect((count_objects(path), held[:].tolist(), h5py.h5o.get_info(f["kept"].id).rc), (before + 1, [1, 2], 1))
+        del held
+        f.create_dataset(None, data=[4])
+        refused(lambda: f.__setitem__("kept", [5]), "already exists")
+        refused(lambda: f.create_group("kept/a/b"), "not a group")
+        expect(count_objects(path), before)
+
+
+@daos_check
+def others_keep_deleted_objects(path):
+    with h5py.File(path, "w") as f:
+        f["x"] = [1, 2]
+    reader = started("x = h5py.File(path)['x']\nprint('ready', flush=True)\ninput()\nprint(x[:].tolist(), flush=True)\ninput()", path)
+    with h5py.File(path, "r+") as f:
+        del f["x"]
+    print(file=reader.stdin, flush=True)
+    expect((reader.stdout.readline(), count_objects(path)), ("[1, 2]\n", 2))
+    reader.kill()
+    reader.wait()
+    # The agent closes what a killed process had open.
+    while count_objects(path) > 1:
+        time.sleep(0.1)
+        h5py.File(path, "r+").close()
+
+
+KILLED_WRITER = """
+import itertools
+group = h5py.File(path, 'r+')['g']
+print('ready', flush=True)
+for number in itertools.count(len(group) and int(list(group)[-1]) + 1):
+    group[f'{number}'] = group.file['x']
+    group.attrs[f'{number}'] = number
+    for name in list(group)[:-3]:
+        del group[name]
+"""
+
+
+@daos_check
+def killed_writers_leave_sound_files(path):
+    with h5py.File(path, "w") as f:
+        f.create_group("g", track_order=True)
+        f["x"] = 1
+    for trial in range(8):
+        writer = started(KILLED_WRITER, path)
+        time.sleep(0.05 + trial * 0.013)
+        writer.send_signal(signal.SIGKILL)
+        expect(writer.wait(), -signal.SIGKILL)
+        with h5py.File(path) as f:
+            numbers = [int(name) for name in f["g"]]
+            expect(numbers, list(range(numbers[0], numbers[-1] + 1)) if numbers else [])
+            expect(h5py.h5o.get_info(f["x"].id).rc, len(numbers) + 1)
+            for name in f["g"].attrs:
+                assert f["g"].attrs.get(name) in (int(name), None), name
+
+
+@daos_check
+def stale_resizes_are_refused(path):
+    with h5py.File(path, "w") as f:
+        log = f.create_dataset("log", data=[1], maxshape=(None,))
+        subprocess.run(command("log = h5py.File(path, 'r+')['log']\nlog.resize((3,))\nlog[1:] = [2, 3]", path), check=True)
+        for size in (0, 2):
+            refused(lambda size=size: log.resize((size,)), "another process has resized")
+        log.refresh()
+        expect(log[:].tolist(), [1, 2, 3])
+
+
+@daos_check
+def filters_give_one_warning(path):
+    program = "f = h5py.File(path, 'w')\nfor name in 'ab': f.create_dataset(name, data=[1], compression='gzip')\nf['c'] = 1"
+    said = subprocess.run(command(program, path), capture_output=True, text=True, check=True).stderr
+    expect((said.count("warning"), '"deflate") is not applied' in said), (1, True))
+
+
+@daos_check
+def native_files_change_beside(path):
+    with h5py.File(path, "w") as f, h5py.File(path + "-native", "w", driver="stdio") as native:
+        f["g/x"], f["t"] = [1], np.dtype("i2")
+        held = [f["g"], f["g/x"], f["t"]]
+        native.create_dataset("a", (2,), dtype=held[2]).attrs.create("k", 1, dtype=held[2])
+        native.move("a", "b")
+        expect((native["b"].dtype, native["b"].attrs["k"].dtype), (np.dtype("i2"),) * 2)
+        del native["b"]
+
+
+# The connector's own callbacks, asked through calls that it serves. The preloaded library still supplies the function of maps.
+WITHOUT_LAYER = """
+library = ctypes.CDLL(next(line.split()[-1] for line in open('/proc/self/maps') if 'libhdf5.so' in line))
+def in_order(function, item, count):
+    name = ctypes.create_string_buffer(16)
+    for at in range(count):
+        assert function(ctypes.c_int64(item.id.id), b'.', 1, 0, ctypes.c_uint64(at), name, ctypes.c_size_t(16), ctypes.c_int64(0)) > 0
+        yield name.value.decode()
+f = h5py.File(path, 'r+')
+g = f['g']
+assert list(in_order(library.H5Lget_name_by_idx, g, len(g))) == ['z', 'b', 'moved'], 'links'
+assert list(in_order(library.H5Aget_name_by_idx, g, len(g.attrs))) == ['renamed', 'b'], 'attributes'
+assert (g.attrs['renamed'], g.attrs['b'], g['moved'][:].tolist()) == ('text', 3, [1, 0])
+del g['z']
+g.create_group('a')
+g.attrs['a'] = 4
+for refused in (lambda: g.create_group('b'), lambda: g.__delitem__('none'), lambda: g.__delitem__('none')):
+    try:
+        refused()
+    except (KeyError, ValueError):
+        pass
+os._exit(0)
+"""
+
+
+@daos_check
+def the_connector_alone_agrees(path):
+    """Both read what the other has stored, also an index that the connector has damaged by refused calls."""
+    with h5py.File(path, "w") as f:
+        g = f.create_group("g", track_order=True)
+        g.create_dataset("y", data=[1], maxshape=(None,)).resize((2,))
+        g["z"], g["x"], g["b"] = 1, 2, 3
+        g.attrs.update(z="text", y=2, b=3)
+        del g["x"], g.attrs["y"]
+        g.move("y", "moved")
+        h5py.h5a.rename(g.id, b"z", b"renamed")
+    plugins = os.path.dirname(os.environ["DAOS_HDF5_CONNECTOR"])
+    subprocess.run(command(WITHOUT_LAYER, path), env={**os.environ, "HDF5_PLUGIN_PATH": plugins}, check=True)
+    with h5py.File(path, "r+") as f:
+        g = f["g"]
+        expect((list(g), list(g.attrs), g.attrs["a"]), (["b", "moved", "a"], ["renamed", "b", "a"], 4))
+        g["c"] = 1
+        del g["moved"]
+        expect(list(g), ["b", "a", "c"])
+
+
+RANKS = """
+from mpi4py import MPI
+world = MPI.COMM_WORLD
+def refused(call):
+    try:
+        call()
+    except (KeyError, ValueError, OSError, RuntimeError):
+        return True
+def opened(name, mode):
+    return h5py.File(name, mode, driver='mpio', comm=world)
+with opened(path + '-native', 'r') as f:
+    assert f['x'][()] == 7
+assert refused(lambda: opened(path + '-none', 'r')) and refused(lambda: opened(path + '-native', 'x'))
+for mode in 'awa':
+    with opened(path, mode) as f:
+        g = f.require_group('a/b').create_group(mode, track_order=True)
+        assert refused(lambda: f.create_group('a/b')) and refused(lambda: g.__delitem__('none'))
+        rows = g.create_dataset('rows', (world.size, 2), 'i4', maxshape=(None, 2), fillvalue=-1)
+        rows[world.rank] = world.rank
+        rows.resize((1, 2))
+        rows.resize((3, 2))
+        g['again'], g['gone'] = rows, h5py.SoftLink('rows')
+        g.create_dataset('doomed', (4,), 'i4')[world.rank] = 1
+        g.attrs['ranks'], g.attrs['text'] = world.size, 'text'
+        del g['gone'], g['doomed'], g.attrs['text']
+        g.move('rows', 'moved')
+        assert (list(g), dict(g.attrs), rows[:, 0].tolist()) == (['again', 'moved'], {'ranks': 3}, [0, -1, -1])
+"""
+
+
+@daos_check
+def ranks_share_a_file(path):
+    with h5py.File(path + "-native", "w", driver="stdio") as f:
+        f["x"] = 7
+    subprocess.run(["mpiexec", "-n", "3", *command(RANKS, path)], check=True)
+    with h5py.File(path) as f:
+        expect((list(f["a/b"]), f["a/b/w/again"] == f["a/b/w/moved"]), (["a", "w"], True))
+    # The root group, the object of blobs, four groups and two datasets.
+    expect(count_objects(path), 8)

@@ -1,0 +1,96 @@
+"""The entry of a file of the connector: copies and moves of it, truncation, and what `rm` leaves."""
+
+import json
+import os
+import shutil
+import subprocess
+
+import h5py
+
+from vol_checks import expect
+from vol_checks.connector import container_of, daos_check, exists, refused
+
+
+def write(path, value):
+    with h5py.File(path, "w") as f:
+        f["x"] = value
+
+
+def read(path):
+    with h5py.File(path) as f:
+        return f["x"][()]
+
+
+@daos_check
+def copies_leave_the_original(path):
+    write(path, 1)
+    for copy in ("-a", "-b"):
+        shutil.copy2(path, path + copy)
+    expect(read(path + "-a"), 1)
+    refused(lambda: h5py.File(path + "-a", "r+"), "is a copy of the name")
+    with h5py.File(path):
+        write(path + "-a", 2)
+    expect((read(path), read(path + "-a")), (1, 2))
+    with h5py.File(path, "r+") as f:
+        f["x"][()] = 3
+    refused(lambda: read(path + "-b"), "opened for writing since")
+    os.rename(path, path + "-renamed")
+    write(path + "-b", 4)
+    expect(read(path + "-renamed"), 3)
+
+
+@daos_check
+def moved_and_older_entries_work(path):
+    write(path, 1)
+    # As `mv` does between file systems.
+    shutil.copy2(path, path + "-moved")
+    os.remove(path)
+    write(path, 2)
+    os.removexattr(path, "user.daos_hdf5")
+    for name, value in ((path + "-moved", 1), (path, 2)):
+        with h5py.File(name, "r+") as f:
+            expect(f["x"][()], value)
+        # Nothing says that this is its only entry.
+        container = container_of(name)
+        write(name, 5)
+        expect((exists(container), read(name)), (True, 5))
+
+
+@daos_check
+def links_are_followed(path):
+    write(path, 1)
+    os.symlink(os.path.basename(path), path + "-link")
+    container = container_of(path)
+    write(path + "-link", 2)
+    expect((read(path), os.path.islink(path + "-link"), exists(container)), (2, True, False))
+
+
+@daos_check
+def refused_truncation_loses_nothing(path):
+    os.mkdir(path)
+    container, native = f"{path}/container", f"{path}/native"
+    write(container, 1)
+    with h5py.File(native, "w", driver="stdio") as f:
+        f["x"] = 2
+    with h5py.File(container):
+        refused(lambda: write(container, 3), "already open")
+    os.environ["HDF5_DAOS_FILE_PROP"] = "no such property"
+    for name in (container, native):
+        refused(lambda name=name: write(name, 3), "create file")
+    expect((read(container), read(native), sorted(os.listdir(path))), (1, 2, ["container", "native"]))
+
+
+@daos_check
+def removed_files_are_listed(path):
+    os.makedirs(f"{path}/below")
+    for name in ("kept", "moved", "removed"):
+        write(f"{path}/{name}", 1)
+    kept, moved, removed = (container_of(f"{path}/{name}").decode() for name in ("kept", "moved", "removed"))
+    os.rename(f"{path}/moved", f"{path}/below/moved")
+    os.remove(f"{path}/removed")
+    command = ["daos", "--json", "container", "list-unlinked", os.environ["DAOS_POOL"]]
+    listed = json.loads(subprocess.check_output([*command, path]))["response"]
+    expect({container["uuid"] for container in listed} & {kept, moved, removed}, {removed})
+    expect({container["container_type"] for container in listed}, {"HDF5"})
+    missing = subprocess.run([*command, path, f"{path}/none"], capture_output=True, text=True, check=False)
+    expect((missing.returncode != 0, f"{path}/none" in missing.stdout), (True, True))
