@@ -187,12 +187,19 @@ func (c *Client) QueryPool(ctx context.Context, pool string) (PoolInfo, error) {
 // DestroyPool destroys a pool.
 func (c *Client) DestroyPool(ctx context.Context, pool string, options DestroyOptions) error {
 	s := &search{method: poolDestroy}
-	err := c.change(ctx, s, pool, fields{"recursive": options.Recursive, "force": options.Force}, nil)
+	request := fields{"recursive": options.Recursive, "force": options.Force}
+	err := c.change(ctx, s, pool, request, nil)
 	// It was there a moment ago. A leader that is deposed in the middle answers with a redirect, and its successor finishes.
-	if errors.Is(err, DerNonexist) && s.attempts > 1 {
-		return nil
+	if !errors.Is(err, DerNonexist) || s.attempts <= 1 {
+		return err
 	}
-	return err
+	pools, listErr := c.ListPools(ctx)
+	for _, left := range pools {
+		if left.UUID == request["id"] {
+			return err
+		}
+	}
+	return listErr
 }
 
 // change sends a request with the UUID of the pool as its id.

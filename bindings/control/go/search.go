@@ -29,8 +29,8 @@ const (
 var (
 	// Answers of a host that has been wiped or given to another system. They are final only from the leader.
 	retiredCodes = []Code{DerNoService, DerControlIncompat}
-	// Failures that leave open whether a change was made.
-	undecidedCodes = []Code{DerTimedout, DerUnreach, DerNotleader, DerCanceled, DerAgain}
+	// Failures that leave open whether a change was made. A pool that is destroyed while its engines are stopped goes when they return.
+	undecidedCodes = []Code{DerTimedout, DerUnreach, DerNotleader, DerCanceled, DerAgain, DerNoService, DerOog, DerInprogress}
 )
 
 // method is an RPC, its messages, and how it is to be sent.

@@ -69,6 +69,26 @@ def test_lost_replies(system: System, unopened: Client) -> None:
         client("destroy_pool", pool="renamed")
 
 
+def test_failed_destruction(system: System, unopened: Client) -> None:
+    """An engine that is missing leaves the outcome open. A repeated request that finds nothing has succeeded only if the pool is gone."""
+    answers = [Code.NO_SERVICE, Code.OOG, None, Code.NONEXIST]
+
+    def refuse(method: str, request: bytes, context: grpc.ServicerContext) -> bytes:
+        if not method.endswith("/PoolDestroy"):
+            return system.forward(method, request)
+        if (code := answers.pop(0) if len(answers) > 1 else answers[0]) is None:
+            return context.abort(grpc.StatusCode.UNAVAILABLE, "the reply is lost")
+        context.set_trailing_metadata([("x-daos-status", str(int(code)))])
+        return context.abort(grpc.StatusCode.INTERNAL, "refused")
+
+    run("dmg pool create stays --scm-size 64MiB --ranks 1")
+    with mock_server(refuse) as address:
+        unopened("open", path=system.config([address], allow_insecure=True))
+        for code in (Code.NO_SERVICE, Code.OOG, Code.NONEXIST):
+            unopened.fails(code, "refused", "destroy_pool", uncertain=True, pool="stays")
+    run("dmg pool destroy stays")
+
+
 def test_deadline_of_a_change(system: System, unopened: Client) -> None:
     released = threading.Event()
     with mock_server(lambda *_: released.wait() and b"") as address:

@@ -151,12 +151,13 @@ class Client:
     def destroy_pool(self, pool: str, *, recursive: bool = False, force: bool = False, timeout_s: float = TIMEOUT_S) -> None:
         """Destroys a pool: with `recursive` although it has containers, with `force` although it is in use."""
         deadline_s = _deadline(timeout_s)
-        search = self._search(_DESTROY, id=self._resolve(pool, deadline_s), recursive=recursive, force=force)
+        identity = self._resolve(pool, deadline_s)
+        search = self._search(_DESTROY, id=identity, recursive=recursive, force=force)
         try:
             self._run(search, _DESTROY, deadline_s)
         except NotFoundError:
             # It was there a moment ago. A leader that is deposed in the middle answers with a redirect, and its successor finishes.
-            if search.attempts == 1:
+            if search.attempts == 1 or any(it.uuid == identity for it in self._call(_LIST, deadline_s).pools):
                 raise
 
     def get_pool_properties(self, pool: str, names: Iterable[str] = (), *, timeout_s: float = TIMEOUT_S) -> dict[str, int | str]:

@@ -23,8 +23,8 @@ PAUSE_S = 0.25
 REASONS_MAX = 8
 #: Answers of a host that has been wiped or given to another system. They are final only from the leader.
 _RETIRED = (Code.NO_SERVICE, Code.CONTROL_INCOMPAT)
-#: Failures that leave open whether a change was made.
-_UNDECIDED = (Code.TIMEDOUT, Code.UNREACH, Code.NOTLEADER, Code.CANCELED, Code.AGAIN)
+#: Failures that leave open whether a change was made. A pool that is destroyed while its engines are stopped goes when they return.
+_UNDECIDED = (Code.TIMEDOUT, Code.UNREACH, Code.NOTLEADER, Code.CANCELED, Code.AGAIN, Code.NO_SERVICE, Code.OOG, Code.INPROGRESS)
 
 
 @dataclass(frozen=True)
