@@ -1,6 +1,7 @@
 """Files of the connector in company: other processes, MPI ranks, native files, and the connector without daos_hdf5."""
 
 import json
+import multiprocessing
 import os
 import signal
 import subprocess
@@ -91,8 +92,85 @@ def killed_writers_leave_sound_files(path):
             numbers = [int(name) for name in f["g"]]
             expect(numbers, list(range(numbers[0], numbers[-1] + 1)) if numbers else [])
             expect(h5py.h5o.get_info(f["x"].id).rc, len(numbers) + 1)
-            for name in f["g"].attrs:
-                assert f["g"].attrs.get(name) in (int(name), None), name
+            expect([int(name) for name in f["g"].attrs], list(f["g"].attrs.values()))
+
+
+@daos_check
+def killed_writers_leave_strings(path):
+    with h5py.File(path, "w") as f:
+        f["x"] = f.attrs["x"] = ["old"] * 500
+    program = "f = h5py.File(path, 'r+')\nprint('ready', flush=True)\nwhile True:\n    f.attrs.modify('x', ['new'] * 500)\n    f['x'][:] = 'new'"
+    for trial in range(5):
+        writer = started(program, path)
+        time.sleep(0.02 + trial * 0.04)
+        writer.kill()
+        writer.wait()
+        with h5py.File(path) as f:
+            assert set(f.attrs["x"]) | set(f["x"].asstr()[:]) <= {"old", "new"}
+
+
+@daos_check
+def half_made_attributes_are_hidden(path):
+    with h5py.File(path, "w", track_order=True) as f:
+        f.attrs["a"] = 1
+        create = "f = h5py.File(path, 'r+')\nheld = h5py.h5a.create(f.id, b'b', h5py.h5t.NATIVE_INT8, h5py.h5s.create(0))\nos._exit(0)"
+        subprocess.run(command(create, path), check=True)
+        expect((dict(f.attrs), len(f.attrs), "b" in f.attrs), ({"a": 1}, 1, False))
+        f.attrs["c"], f.attrs["b"] = 3, 2
+        expect(list(f.attrs.items()), [("a", 1), ("c", 3), ("b", 2)])
+
+
+@daos_check
+def long_attributes(path):
+    values = np.arange(9 << 20)
+    with h5py.File(path, "w") as f:
+        f.attrs["a"] = values
+        h5py.h5a.rename(f.id, b"a", b"b")
+        assert (f.attrs["b"] == values).all()
+
+
+@daos_check
+def children_keep_deleted_objects(path):
+    with h5py.File(path, "w") as f:
+        f["x"] = [1, 2]
+        context = multiprocessing.get_context("fork")
+        turn, answer = context.Barrier(2), context.SimpleQueue()
+
+        def read():
+            x = f["x"]
+            turn.wait()
+            turn.wait()
+            answer.put(x[:].tolist())
+
+        child = context.Process(target=read)
+        child.start()
+        turn.wait()
+        del f["x"]
+        turn.wait()
+        expect(answer.get(), [1, 2])
+        child.join()
+
+
+SHRINKER = "x = h5py.File(path, 'r+')['x']\nprint('ready', flush=True)\nx.resize((5, 1))\ninput()"
+
+
+@daos_check
+def growing_finishes_a_shrinking(path):
+    """Another process is at it, or was killed: no old value comes back, and no new one is erased."""
+    for is_killed in (False, True):
+        with h5py.File(path, "w") as f:
+            x = f.create_dataset("x", data=np.ones((5000, 3), "i1"), chunks=(1, 2), fillvalue=-1)
+            shrinker = started(SHRINKER, path)
+            while x.shape != (5, 1):
+                x.refresh()
+            if is_killed:
+                shrinker.kill()
+            x.resize((5000, 3))
+            x[-1] = 7
+            shrinker.communicate("\n")
+            expected = np.full((5000, 3), -1)
+            expected[:5, 0], expected[-1] = 1, 7
+            assert (x[:] == expected).all()
 
 
 @daos_check

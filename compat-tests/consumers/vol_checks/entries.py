@@ -57,6 +57,35 @@ def moved_and_older_entries_work(path):
 
 
 @daos_check
+def other_entries_keep_their_container(path):
+    write(path, 1)
+    os.link(path, path + "-linked")
+    os.chmod(path, 0o600)
+    write(path, 2)
+    expect((read(path + "-linked"), os.stat(path).st_mode & 0o777), (1, 0o600))
+    shutil.copy2(path, path + "-kept")
+    os.remove(path)
+    # It may get the inode number of the removed one.
+    shutil.copy2(path + "-kept", path + "-work")
+    write(path + "-work", 3)
+    expect(read(path + "-kept"), 2)
+
+
+@daos_check
+def labelled_files_are_told_apart(path):
+    pool, files = os.environ["DAOS_POOL"], []
+    for size in (2, 3):
+        label = f"labelled-{os.getpid()}-{size}"
+        write(path, [1] * size)
+        subprocess.run(["daos", "container", "set-prop", "--path", path, f"label:{label}"], capture_output=True, check=True)
+        os.remove(path)
+        files.append(h5py.File(f"daos://{pool}/{label}", "r+"))
+    datasets = [file["x"] for file in files]
+    expect(([len(dataset) for dataset in datasets], datasets[0] == datasets[1]), ([2, 3], False))
+    refused(lambda: files[0].__setitem__("y", datasets[1]), "interfile")
+
+
+@daos_check
 def links_are_followed(path):
     write(path, 1)
     os.symlink(os.path.basename(path), path + "-link")

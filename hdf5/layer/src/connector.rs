@@ -90,7 +90,8 @@ pub struct Class {
     request: [Opaque; 6],
     blob_put: Opaque,
     pub blob_get: unsafe extern "C" fn(Item, Opaque, *mut c_void, usize, *mut c_void) -> Status,
-    blob: [Opaque; 2],
+    pub blob_specific: unsafe extern "C" fn(Item, *mut c_void, *mut Call) -> Status,
+    blob_optional: Opaque,
     token: [Opaque; 3],
     optional: unsafe extern "C" fn(Item, *mut Optional, Id, Request) -> Status,
 }

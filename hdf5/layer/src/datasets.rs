@@ -50,7 +50,7 @@ pub fn has_fill_value(dcpl: Id) -> Outcome<bool> {
 }
 
 /// The fill value in a datatype.
-pub fn fill_value(dcpl: Id, datatype: &Open) -> Outcome<Values> {
+fn fill_value(dcpl: Id, datatype: &Open) -> Outcome<Values> {
     let mut fill = Values::zeroed(datatype, &[1])?;
     if has_fill_value(dcpl)? {
         // SAFETY: HDF5 checks IDs; the buffer holds one value.

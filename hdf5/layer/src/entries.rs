@@ -8,6 +8,7 @@
 //! | origin | `created` if the container was made with this entry, else `adopted` |
 //! | mount | the UUID of the POSIX container that it is in, or `-` |
 //! | inode | its inode number |
+//! | birth | its creation time in nanoseconds, since inode numbers are used again; 0 on a mount, or if it is unknown |
 //! | generation | a random number |
 //! | path | its canonical path |
 
@@ -18,6 +19,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 const LINK: &CStr = c"user.daos";
 const STAMP: &CStr = c"user.daos_hdf5";
@@ -27,6 +29,8 @@ const ATTRIBUTE_BYTES_MAX: usize = 8192;
 /// An entry that names a container.
 pub struct Entry {
     pub path: PathBuf,
+    /// Its hard links.
+    pub links: u64,
     link: Vec<u8>,
     identity: Identity,
     device: u64,
@@ -38,6 +42,7 @@ pub struct Entry {
 struct Identity {
     mount: String,
     inode: u64,
+    birth: u128,
 }
 
 struct Stamp {
@@ -65,9 +70,12 @@ impl Entry {
         let Some(link) = attribute(path, LINK)? else { return Ok(None) };
         let (path, metadata) = (path.canonicalize()?, path.metadata()?);
         let mount = path.parent().and_then(MountedDirectory::at).map(|it| it.container.to_string_lossy().into_owned());
-        let identity = Identity { mount: mount.unwrap_or_else(|| NO_MOUNT.into()), inode: metadata.ino() };
+        let born =
+            metadata.created().ok().filter(|_| mount.is_none()).and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let birth = born.map_or(0, |born| born.as_nanos());
+        let identity = Identity { mount: mount.unwrap_or_else(|| NO_MOUNT.into()), inode: metadata.ino(), birth };
         let stamp = attribute(&path, STAMP)?.and_then(|text| Stamp::parse(&text));
-        Ok(Some(Entry { path, link, identity, device: metadata.dev(), stamp }))
+        Ok(Some(Entry { path, links: metadata.nlink(), link, identity, device: metadata.dev(), stamp }))
     }
 
     pub fn origin(&self) -> Origin {
@@ -78,7 +86,12 @@ impl Entry {
                 let is_current = original.stamp.is_some_and(|own| own.generation == stamp.generation);
                 Origin::Copy { original: original.path, is_current }
             }
-            None if stamp.is_creator && stamp.identity == self.identity => Origin::Creator,
+            None if stamp.is_creator
+                && stamp.identity == self.identity
+                && (self.identity.is_unique() || stamp.path == self.path) =>
+            {
+                Origin::Creator
+            }
             None => Origin::Unknown,
         }
     }
@@ -87,13 +100,14 @@ impl Entry {
     pub fn stamp(&self, origin: &Origin) {
         let origin = if matches!(origin, Origin::Creator) { "created" } else { "adopted" };
         let generation = random_number();
-        let fields = format!("{origin} {} {} {generation} ", self.identity.mount, self.identity.inode);
+        let Identity { mount, inode, birth } = &self.identity;
+        let fields = format!("{origin} {mount} {inode} {birth} {generation} ");
         let text = [fields.as_bytes(), self.path.as_os_str().as_bytes()].concat();
         // SAFETY: strings, and a value of this size.
         unsafe { libc::setxattr(c_path(&self.path).as_ptr(), STAMP.as_ptr(), text.as_ptr().cast(), text.len(), 0) };
     }
 
-    /// The `fileno` that the connector gives the container: the first bytes of its UUID.
+    /// [`crate::handles::File::number`]: the first bytes of its UUID.
     pub fn file_number(&self) -> Option<c_ulong> {
         let link = String::from_utf8_lossy(&self.link);
         let digits = link.rsplit('/').next()?.replace('-', "");
@@ -106,12 +120,19 @@ impl Entry {
     }
 }
 
+impl Identity {
+    /// Whether no later file can have it.
+    fn is_unique(&self) -> bool {
+        self.mount != NO_MOUNT || self.birth != 0
+    }
+}
+
 impl Stamp {
     fn parse(text: &[u8]) -> Option<Stamp> {
-        let mut fields = text.splitn(5, |byte| *byte == b' ');
+        let mut fields = text.splitn(6, |byte| *byte == b' ');
         let mut word = || str::from_utf8(fields.next()?).ok();
         let is_creator = word()? == "created";
-        let identity = Identity { mount: word()?.into(), inode: word()?.parse().ok()? };
+        let identity = Identity { mount: word()?.into(), inode: word()?.parse().ok()?, birth: word()?.parse().ok()? };
         let generation = word()?.parse().ok()?;
         Some(Stamp { is_creator, identity, generation, path: OsStr::from_bytes(fields.next()?).into() })
     }

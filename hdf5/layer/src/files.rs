@@ -67,16 +67,18 @@ unsafe extern "C" fn H5Fopen(name: *const c_char, flags: c_uint, fapl: Id) -> Id
     match access(fapl) {
         Access::OtherConnector => open(fapl),
         Access::NativeDriver => natively(fapl, open),
-        Access::Daos => match ranks_of(fapl).and_then(|ranks| ranks.decide(|| prepare_open(name, flags))) {
-            Err(failure) => refuse(failure),
-            Ok(true) => natively(fapl, open),
-            Ok(false) => match open(fapl) {
-                ..0 if is_bypassing() && cause_has(&["container open", "DER_NONEXIST"]) => {
-                    refuse(errno(name, libc::ENOENT))
-                }
-                file => file,
-            },
-        },
+        Access::Daos => {
+            match ranks_of(fapl).and_then(|ranks| ranks.find(|| prepare_open(name, flags).map(u64::from))) {
+                Err(failure) => refuse(failure),
+                Ok(1..) => natively(fapl, open),
+                Ok(0) => match open(fapl) {
+                    ..0 if is_bypassing() && cause_has(&["container open", "DER_NONEXIST"]) => {
+                        refuse(errno(name, libc::ENOENT))
+                    }
+                    file => file,
+                },
+            }
+        }
     }
 }
 
@@ -367,7 +369,8 @@ fn make_way(name: &CStr, flags: c_uint) -> Outcome<Option<Replaced>> {
             if !matches!(origin, Origin::Copy { .. }) && opens.iter().any(|file| file.fork_depth == fork::depth()) {
                 return Err(Failure::new(Kind::File, "unable to truncate a file which is already open"));
             }
-            matches!(origin, Origin::Creator)
+            // Its other hard links keep the container.
+            matches!(origin, Origin::Creator) && entry.links == 1
         }
     };
     let path = writable(path(name)).and_then(|()| path(name).canonicalize()).map_err(refuse)?;
@@ -384,6 +387,10 @@ impl Replaced {
     }
 
     fn remove(self) {
+        if let Err(error) = fs::metadata(&self.aside).and_then(|old| fs::set_permissions(&self.path, old.permissions()))
+        {
+            errors::warn(&format!("{:?} doesn't keep its permissions: {error}", self.path));
+        }
         // The connector leaves the entry if its container is gone already.
         if self.is_creator {
             // SAFETY: a string; HDF5 checks IDs.

@@ -14,6 +14,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Forks between the connector's start and this process.
 static DEPTH: AtomicU32 = AtomicU32::new(0);
+/// Forks of this process and of those that it comes from.
+static COUNT: AtomicU32 = AtomicU32::new(0);
 /// The depth at which libdaos was last attached.
 static ATTACHED: AtomicU32 = AtomicU32::new(0);
 
@@ -22,14 +24,22 @@ pub fn watch() {
     extern "C" fn in_child() {
         DEPTH.fetch_add(1, Ordering::Relaxed);
     }
+    extern "C" fn before() {
+        COUNT.fetch_add(1, Ordering::Relaxed);
+    }
     static ONCE: Once = Once::new();
-    // SAFETY: a plain function.
-    ONCE.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(in_child)) });
+    // SAFETY: plain functions.
+    ONCE.call_once(|| _ = unsafe { libc::pthread_atfork(Some(before), None, Some(in_child)) });
 }
 
 /// Forks between the connector's start and this process.
 pub fn depth() -> u32 {
     DEPTH.load(Ordering::Relaxed)
+}
+
+/// It changes with each fork, in the parent and in the child.
+pub fn count() -> u32 {
+    COUNT.load(Ordering::Relaxed)
 }
 
 /// Whether this process may create objects in a file that was opened at this depth.

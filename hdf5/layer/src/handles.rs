@@ -17,12 +17,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub struct File {
     /// The connector's item, by its address.
     pub address: usize,
-    /// `fileno`: the same for all opens of a container.
+    /// `fileno`: the same for all opens of a container. The connector's is 0 for all that are opened by a label.
     pub number: c_ulong,
     pub store: Store,
     pub ranks: Ranks,
     /// [`crate::fork::depth`] when it was opened.
     pub fork_depth: u32,
+    /// [`crate::fork::count`] when it was opened.
+    pub forks: u32,
 }
 
 /// An open item of the connector.
@@ -92,6 +94,11 @@ impl File {
 
     pub fn holders<T>(&self, work: impl FnOnce(&mut Holders) -> T) -> Option<T> {
         tables().files.get_mut(&self.address).map(work)
+    }
+
+    /// [`Shared::incomplete_attributes`].
+    pub fn incomplete_attributes(&self, object: Token) -> Vec<u64> {
+        self.shared(object, |shared| shared.incomplete_attributes.clone()).unwrap_or_default()
     }
 
     /// Whether any object of its container is open, beside the root group.

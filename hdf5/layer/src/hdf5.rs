@@ -204,6 +204,7 @@ functions! {
     fn H5Pget(list: Id, name: Name, value: *mut c_void) -> Status;
     fn H5Pget_all_coll_metadata_ops(list: Id, is_collective: *mut bool) -> Status;
     fn H5Pget_attr_creation_order(list: Id, flags: *mut c_uint) -> Status;
+    fn H5Pget_chunk(dcpl: Id, rank: c_int, shape: *mut u64) -> c_int;
     fn H5Pget_copy_object(options: Id, flags: *mut c_uint) -> Status;
     fn H5Pget_create_intermediate_group(lcpl: Id, creates: *mut c_uint) -> Status;
     fn H5Pget_driver(fapl: Id) -> Id;
@@ -217,6 +218,7 @@ functions! {
     fn H5Pget_nfilters(dcpl: Id) -> c_int;
     fn H5Pget_nlinks(lapl: Id, limit: *mut usize) -> Status;
     fn H5Pget_vol_id(fapl: Id, connector: *mut Id) -> Status;
+    fn H5Pget_vol_info(fapl: Id, info: *mut *mut c_void) -> Status;
     fn H5Pisa_class(list: Id, class: Id) -> c_int;
     fn H5Pset_attr_creation_order(list: Id, flags: c_uint) -> Status;
     fn H5Pset_fill_value(dcpl: Id, datatype: Id, value: *const c_void) -> Status;

@@ -1,6 +1,6 @@
 //! The HDF5 plugin: the connector's class, under the connector's name, with most callbacks replaced.
 
-use crate::callbacks::{attribute_values, attributes, datasets, extents, files, links, listings, objects};
+use crate::callbacks::{attribute_values, attributes, blobs, datasets, extents, files, links, listings, objects};
 use crate::connector::{self, Class};
 use crate::loader::{self, fatal};
 use crate::types::{Id, Status};
@@ -59,7 +59,8 @@ extern "C" fn H5PLget_plugin_info() -> *const Class {
     class.object_open = objects::open;
     class.object_get = objects::get;
     class.object_specific = objects::specific;
-    class.blob_get = attribute_values::get_blob;
+    class.blob_get = blobs::get;
+    class.blob_specific = blobs::specific;
     CLASS.get_or_init(|| class)
 }
 

@@ -65,27 +65,22 @@ impl Ranks {
         self.count == 1
     }
 
-    /// This rank's part of some work that all ranks list alike.
-    pub fn share<T>(&self, work: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-        work.into_iter().skip(self.rank).step_by(self.count)
-    }
-
     /// Has the first rank do some work, once all have come here; all get its outcome. So no rank sees a change before its own call.
     pub fn lead(&self, work: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
-        self.decide(|| work().map(|()| true)).map(drop)
+        self.find(|| work().map(|()| 0)).map(drop)
     }
 
     /// As [`Ranks::lead`], with an answer.
-    pub fn decide(&self, work: impl FnOnce() -> Outcome<bool>) -> Outcome<bool> {
+    pub fn find(&self, work: impl FnOnce() -> Outcome<u64>) -> Outcome<u64> {
         let Some(communicator) = self.communicator else { return work() };
         self.barrier();
-        // The answer or 2, the kind of a failure, and its text.
+        // 0 and the answer; or 1, the kind of a failure, and its text.
         let mut message = [0u8; MESSAGE_BYTES];
         match (self.rank == 0).then(work) {
             None => {}
-            Some(Ok(answer)) => message[0] = answer.into(),
+            Some(Ok(answer)) => message[1..=size_of::<u64>()].copy_from_slice(&answer.to_le_bytes()),
             Some(Err(failure)) => {
-                let encoded = [2, failure.kind as u8].into_iter().chain(failure.text.into_bytes());
+                let encoded = [1, failure.kind as u8].into_iter().chain(failure.text.into_bytes());
                 message.iter_mut().zip(encoded).for_each(|(place, byte)| *place = byte);
             }
         }
@@ -94,10 +89,11 @@ impl Ranks {
         unsafe {
             mpi::<Broadcast>(c"MPI_Bcast")(message.as_mut_ptr(), MESSAGE_BYTES as c_int, byte_type(), 0, communicator)
         };
-        let [answer, kind, text @ ..] = &message;
-        if *answer < 2 {
-            return Ok(*answer == 1);
+        let [has_failed, rest @ ..] = &message;
+        if let (0, Some(answer)) = (has_failed, rest.first_chunk()) {
+            return Ok(u64::from_le_bytes(*answer));
         }
+        let [kind, text @ ..] = rest;
         Err(Failure::new(Kind::ALL[usize::from(*kind)], String::from_utf8_lossy(text).trim_end_matches('\0')))
     }
 
@@ -122,7 +118,7 @@ impl Ranks {
     }
 
     /// Waits until all ranks have come here.
-    pub fn barrier(&self) {
+    fn barrier(&self) {
         if let Some(communicator) = self.communicator {
             // SAFETY: the signature of MPI_Barrier, and a live communicator.
             unsafe { mpi::<unsafe extern "C" fn(usize) -> c_int>(c"MPI_Barrier")(communicator) };

@@ -59,6 +59,11 @@ pub fn blocks(shape: &[u64], elements: u64) -> impl Iterator<Item = (Vec<u64>, V
         *extent = left.min(*extent).max(1);
         left /= *extent;
     }
+    blocks_of(shape.to_vec(), block)
+}
+
+/// As [`blocks`], of one shape. Those at the ends are smaller.
+pub fn blocks_of(shape: Vec<u64>, block: Vec<u64>) -> impl Iterator<Item = (Vec<u64>, Vec<u64>)> {
     let mut next = (!shape.is_empty() && !shape.contains(&0)).then(|| vec![0; shape.len()]);
     std::iter::from_fn(move || {
         let start = next.take()?;

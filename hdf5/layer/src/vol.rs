@@ -159,11 +159,13 @@ pub mod operation {
     pub const ATTRIBUTE_EXISTS: c_int = 2;
     pub const ATTRIBUTE_ITERATE: c_int = 3;
     pub const ATTRIBUTE_RENAME: c_int = 4;
+    pub const BLOB_DELETE: c_int = 0;
     pub const DATASET_GET_DCPL: c_int = 1;
     pub const DATASET_GET_SPACE: c_int = 2;
     pub const DATASET_GET_STORAGE_SIZE: c_int = 4;
     pub const DATASET_GET_TYPE: c_int = 5;
     pub const DATASET_SET_EXTENT: c_int = 0;
+    pub const DATASET_FLUSH: c_int = 1;
     pub const DATASET_REFRESH: c_int = 2;
     pub const FILE_GET_FAPL: c_int = 1;
     pub const FILE_REOPEN: c_int = 1;

@@ -1,21 +1,17 @@
-//! The values of attributes, and the blobs that hold values of variable length.
+//! The values of attributes.
 
 use super::attributes::{take_incomplete, type_and_space};
-use super::status;
+use super::{blobs, status};
 use crate::encodings;
 use crate::errors::{Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle, OpenAttribute};
 use crate::hdf5::{self, CONNECTOR_NAME, Open};
 use crate::store::Value;
 use crate::store::attributes::Attribute;
-use crate::store::format::{BLOB, blob_object};
 use crate::types::{DEFAULT, Id, Status};
 use crate::vol::{Item, Request};
 use std::ffi::c_void;
 use std::sync::Arc;
-
-/// `H5VL_MAX_BLOB_ID_SIZE`, which the connector uses whole.
-const BLOB_ID_BYTES: usize = 16;
 
 /// A read or write of an attribute.
 struct Transfer {
@@ -109,7 +105,7 @@ pub unsafe extern "C" fn write(
         if transfer.count == 0 {
             return Ok(());
         }
-        handle.file.ranks.writers(DEFAULT)?.lead(|| {
+        let write = || {
             let is_new = handle.shared(|shared| shared.incomplete_attributes.contains(&instance)) == Some(true);
             let mut background = if is_new { transfer.buffer() } else { transfer.stored()? };
             let mut bytes = transfer.buffer();
@@ -120,31 +116,7 @@ pub unsafe extern "C" fn write(
             handle.file.store.change(|view| transfer.attribute().write(view, instance, Some(values.clone())))?;
             take_incomplete(handle, instance);
             Ok(())
-        })
-    })
-}
-
-/// The connector would leave the buffer as it is if another process has just overwritten the value, and so deleted its blob.
-pub unsafe extern "C" fn get_blob(
-    file: Item,
-    id: *const c_void,
-    buffer: *mut c_void,
-    size: usize,
-    _: *mut c_void,
-) -> Status {
-    if size == 0 {
-        return 0;
-    }
-    // SAFETY: the contract: an ID, and a buffer of this size.
-    status(|| unsafe {
-        let (file, id) = (handles::get(file)?.file, std::slice::from_raw_parts(id.cast(), BLOB_ID_BYTES));
-        let blob = file
-            .store
-            .latest()
-            .get_sized(blob_object(file.store.root), id, BLOB, size)?
-            .filter(|blob| blob.len() == size);
-        let text = "a value of variable length has been overwritten by another process during this read: read it again";
-        buffer.copy_from_nonoverlapping(blob.ok_or_else(|| Failure::new(Kind::Connector, text))?.as_ptr().cast(), size);
-        Ok(())
+        };
+        handle.file.ranks.writers(DEFAULT)?.lead(|| blobs::replacing(&handle.file.store, write))
     })
 }

@@ -13,6 +13,7 @@ use crate::random::random_number;
 use crate::references;
 use crate::store::attributes::{self, Attribute, Description, Instance, not_found};
 use crate::store::format::{ObjectKind, decode_name};
+use crate::store::links::Listing;
 use crate::types::{Id, Status, Token, id_type};
 use crate::vol::{
     self, Address, AttributeExists, AttributeInfo, Call, DeleteByIndex, GetAttributeInfo, GetAttributeName, Item,
@@ -51,7 +52,7 @@ impl Owner {
     /// The name that a call gives, or the one at its position.
     fn name(&self, address: Address, given: &[u8]) -> Outcome<Vec<u8>> {
         let Some((order, position)) = address.member else { return Ok(given.into()) };
-        attributes::list(&self.file().store, self.handle.object)?.at(order, position).map(Into::into)
+        self.list()?.at(order, position).map(Into::into)
     }
 
     /// Has the connector open an attribute, on this rank alone.
@@ -73,7 +74,16 @@ impl Owner {
     }
 
     fn instance(&self, name: &[u8]) -> Outcome<Option<Instance>> {
-        self.attribute(name).instance(&mut self.file().store.latest())
+        let found = self.attribute(name).instance(&mut self.file().store.latest())?;
+        Ok(found.filter(|instance| instance.is_visible(&self.own())))
+    }
+
+    fn list(&self) -> Outcome<Listing> {
+        attributes::list(&self.file().store, self.handle.object, &self.own())
+    }
+
+    fn own(&self) -> Vec<u64> {
+        self.file().incomplete_attributes(self.handle.object)
     }
 
     fn info(&self, name: &[u8]) -> Outcome<AttributeInfo> {
@@ -113,7 +123,9 @@ pub unsafe extern "C" fn create(
         let writers = file.ranks.writers(aapl)?;
         // Ranks don't close an attribute together, so nobody could complete it for all.
         let instance = Instance { number: random_number(), is_complete: !writers.is_alone() };
-        writers.lead(|| file.store.change(|view| owner.attribute(name).create(view, &description, instance)))?;
+        writers.lead(|| {
+            file.store.change(|view| owner.attribute(name).create(view, &description, instance, &owner.own()))
+        })?;
         if instance.is_complete {
             let number = owner.instance(name)?.ok_or_else(not_found)?.number;
             return owner.open(name.into(), number);
@@ -146,12 +158,6 @@ pub unsafe extern "C" fn open(owner: Item, at: *const Location, name: Name, _: I
         let owner = Owner::at(owner, (*at).address())?;
         let name = owner.name((*at).address(), vol::bytes(name))?;
         let instance = owner.instance(&name)?.ok_or_else(not_found)?;
-        let is_own =
-            owner.handle.shared(|shared| shared.incomplete_attributes.contains(&instance.number)) == Some(true);
-        if !instance.is_complete && !is_own {
-            let text = "attribute not found: another process is creating it, or has ended before it wrote the value";
-            return Err(Failure::new(Kind::Missing, text));
-        }
         owner.open(name, instance.number)
     })
 }
@@ -241,7 +247,7 @@ fn count_values(dataspace: &[u8]) -> Outcome<usize> {
 /// The arguments are HDF5's.
 unsafe fn iterate(owner: &Owner, arguments: IterateAttributes) -> Outcome<Status> {
     let object: Token = owner.handle.object;
-    let listing = attributes::list(&owner.file().store, object)?;
+    let listing = owner.list()?;
     let temporary = Temporary::open(owner.file(), object)?;
     let owner = Owner { handle: owner.handle.clone(), item: Some(temporary.item) };
     let id = temporary.into_id(owner.handle.clone())?;

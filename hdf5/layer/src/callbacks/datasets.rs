@@ -2,7 +2,7 @@
 
 use super::extents;
 use super::objects::Creation;
-use super::{item, status};
+use super::{blobs, item, status};
 use crate::connector::{self, class};
 use crate::datasets::{self, Values};
 use crate::errors::{self, Failure, Kind, Outcome, called};
@@ -46,13 +46,13 @@ pub unsafe extern "C" fn create(
 
 /// The part of a read or write that concerns one dataset.
 #[derive(Clone, Copy)]
-pub(super) struct Transfer {
-    pub dataset: Item,
-    pub memory_type: Id,
-    pub memory: Id,
-    pub selection: Id,
-    pub dxpl: Id,
-    pub buffer: *mut c_void,
+struct Transfer {
+    dataset: Item,
+    memory_type: Id,
+    memory: Id,
+    selection: Id,
+    dxpl: Id,
+    buffer: *mut c_void,
 }
 
 impl Transfer {
@@ -60,7 +60,7 @@ impl Transfer {
     ///
     /// # Safety
     /// The dataset is open, and the buffer holds the values of `memory`.
-    pub(super) unsafe fn pass_to(mut self, callback: connector::Transfer, request: Request) -> Outcome<()> {
+    unsafe fn pass_to(mut self, callback: connector::Transfer, request: Request) -> Outcome<()> {
         let Transfer { dataset, memory_type, memory, selection, dxpl, buffer } = &mut self;
         // SAFETY: the caller's promise.
         called(unsafe { callback(1, dataset, memory_type, memory, selection, *dxpl, buffer, request) })
@@ -163,7 +163,11 @@ transferring! {
     fn write(transfer, request) {
         let datatype = transfer.stored_type()?;
         check_conversion(transfer.memory_type, datatype.0)?;
-        transfer.materialise_fill_values(&datatype)?;
-        transfer.pass_to(class().dataset_write, request)
+        let write = || {
+            transfer.materialise_fill_values(&datatype)?;
+            transfer.pass_to(class().dataset_write, request)
+        };
+        // Values of variable length are converted later if the write is asynchronous, and then delete their old blobs themselves.
+        if request.is_null() { blobs::replacing(&handles::get(transfer.dataset)?.file.store, write) } else { write() }
     }
 }

@@ -2,28 +2,19 @@
 //!
 //! All handles of a dataset in this process have one shape: that of its last open, refresh or resize here. A resize is refused if another
 //! process has changed the stored shape since, because a program computes the new shape from the old one, and would cut off the other's rows.
-//!
-//! Shrinking overwrites what it cuts off with the fill value, or a dataset that grew again would show its old values. Cost: that part is
-//! read once, and blocks of it that hold anything else are written. With the `mpio` driver the ranks share that work.
 
-use super::datasets::Transfer;
 use super::status;
 use crate::connector::{self, class, default_dxpl};
-use crate::datasets::{self, Values};
 use crate::encodings;
 use crate::errors::{Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle};
 use crate::hdf5::{self, Open};
-use crate::ranks::Ranks;
-use crate::selections::{BLOCK_BYTES, blocks};
-use crate::store::format::{DATASPACE, METADATA, damaged};
-use crate::store::{Value, View};
+use crate::store::chunks::Dataset;
 use crate::types::{DEFAULT, Id, RANK_MAX, Status};
 use crate::vol::{self, Call, Item, Request, operation};
 use std::ffi::c_int;
-use std::ptr::{null, null_mut};
+use std::ptr::null_mut;
 
-const H5S_SELECT_SET: c_int = 0;
 const H5D_CHUNKED: c_int = 2;
 
 /// The current and the largest shape of a dataspace.
@@ -129,98 +120,24 @@ unsafe fn resize(dataset: Item, handle: &Handle, old: &Extent, shape: &[u64]) ->
         return Err(Failure::new(Kind::Connector, text));
     }
     let encoded = encodings::encoded_space(Extent { shape: shape.into(), limits: old.limits.clone() }.space()?.0)?;
-    if old.shape.iter().zip(shape).any(|(old, new)| new < old) {
-        // Erasing comes first: after a crash in between, a dataset that grows again shows no old values.
-        ranks.lead(|| check_stored(&mut store.latest(), handle, old))?;
-        // SAFETY: the caller's dataset.
-        let erased = unsafe { Eraser::new(dataset, &dcpl, old) }.and_then(|eraser| eraser.erase_outside(shape, ranks));
-        if !ranks.all(erased.is_ok()) {
-            return erased.and(Err(Failure::new(Kind::Connector, "another rank has failed to erase what is cut off")));
-        }
+    let mut chunk = vec![0; shape.len()];
+    // Asynchronous writes end first.
+    let flush = &mut Call { operation: operation::DATASET_FLUSH, arguments: 0 };
+    // SAFETY: the caller's dataset; HDF5 checks IDs, and the vector has this length.
+    unsafe {
+        called(hdf5::H5Pget_chunk(dcpl.0, chunk.len() as c_int, chunk.as_mut_ptr()))?;
+        called((class().dataset_specific)(dataset, flush, default_dxpl(), null_mut()))?;
     }
-    ranks.lead(|| {
-        store.change(|view| {
-            check_stored(view, handle, old)?;
-            view.set(handle.object, METADATA, DATASPACE, Some(Value::Single(encoded.clone())));
-            Ok(())
-        })
-    })?;
+    if chunk.contains(&0) {
+        return Err(Failure::new(Kind::Connector, "dimensionality of chunks doesn't match the dataspace"));
+    }
+    let stored = Dataset { store, object: handle.object, shape: &old.shape, chunk: &chunk, decode_shape };
+    ranks.lead(|| stored.resize(shape, &encoded))?;
     handle.shared(|shared| shared.shape = Some(shape.into()));
     Ok(())
 }
 
-fn check_stored(view: &mut View, handle: &Handle, known: &Extent) -> Outcome<()> {
-    let encoded = view.get(handle.object, METADATA, DATASPACE)?.ok_or_else(|| damaged("dataspace"))?;
+fn decode_shape(dataspace: &[u8]) -> Outcome<Vec<u64>> {
     // SAFETY: a dataspace that HDF5 has encoded.
-    let stored = Extent::of(&Open::checked(unsafe { hdf5::H5Sdecode(encoded.as_ptr().cast()) })?)?.shape;
-    if stored == known.shape {
-        return Ok(());
-    }
-    let text = format!(
-        "another process has resized the dataset from {:?} to {stored:?}: refresh it, and try again",
-        known.shape
-    );
-    Err(Failure::new(Kind::Connector, text))
-}
-
-/// Writes a dataset's fill value.
-struct Eraser<'a> {
-    dataset: Item,
-    extent: &'a Extent,
-    datatype: Open,
-    fill: Values,
-}
-
-impl Eraser<'_> {
-    /// # Safety
-    /// The dataset is open as long as the result lives.
-    unsafe fn new<'a>(dataset: Item, dcpl: &Open, extent: &'a Extent) -> Outcome<Eraser<'a>> {
-        // SAFETY: the caller's dataset.
-        let datatype = unsafe { ask(dataset, operation::DATASET_GET_TYPE)? };
-        Ok(Eraser { dataset, extent, fill: datasets::fill_value(dcpl.0, &datatype)?, datatype })
-    }
-
-    /// Erases this rank's share of what lies outside a new shape.
-    fn erase_outside(&self, new: &[u64], ranks: &Ranks) -> Outcome<()> {
-        let old = &self.extent.shape;
-        let mut kept = old.clone();
-        for axis in (0..old.len()).filter(|&axis| new[axis] < old[axis]) {
-            let mut cut = kept.clone();
-            (cut[axis], kept[axis]) = (old[axis] - new[axis], new[axis]);
-            for (mut start, count) in ranks.share(blocks(&cut, BLOCK_BYTES / self.fill.bytes.len() as u64)) {
-                start[axis] += new[axis];
-                self.erase(&start, &count)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn erase(&self, start: &[u64], count: &[u64]) -> Outcome<()> {
-        let (mut found, selection) = (Values::zeroed(&self.datatype, count)?, self.extent.space()?);
-        let transfer = Transfer {
-            dataset: self.dataset,
-            memory_type: self.datatype.0,
-            memory: found.space.0,
-            selection: selection.0,
-            dxpl: default_dxpl(),
-            buffer: found.as_mut_ptr(),
-        };
-        // SAFETY: HDF5 checks IDs; `start` and `count` have the dataset's rank, and both buffers hold `count` values.
-        unsafe {
-            called(hdf5::H5Sselect_hyperslab(
-                selection.0,
-                H5S_SELECT_SET,
-                start.as_ptr(),
-                null(),
-                count.as_ptr(),
-                null(),
-            ))?;
-            transfer.pass_to(class().dataset_read, null_mut())?;
-            if found.bytes.chunks(self.fill.bytes.len()).all(|value| value == self.fill.bytes) {
-                return Ok(());
-            }
-            let mut filled = self.fill.bytes.repeat(found.bytes.len() / self.fill.bytes.len());
-            Transfer { buffer: filled.as_mut_ptr().cast(), ..transfer }.pass_to(class().dataset_write, null_mut())
-        }
-    }
+    Ok(Extent::of(&Open::checked(unsafe { hdf5::H5Sdecode(dataspace.as_ptr().cast()) })?)?.shape)
 }

@@ -13,13 +13,14 @@ use crate::connector::{self, class};
 use crate::errors::{self, Outcome, called, opened};
 use crate::fork;
 use crate::handles::{self, File};
-use crate::hdf5;
+use crate::hdf5::{self, Open};
 use crate::ranks::Ranks;
 use crate::store::format::ObjectKind;
 use crate::store::{Store, unlinked};
-use crate::types::{H5F_ACC_RDWR, H5O_INFO_BASIC, Id, Status, id_type};
+use crate::types::{H5F_ACC_RDWR, Id, Status, id_type};
 use crate::vol::{self, Call, Item, Name, Request, operation};
 use std::ffi::{c_uint, c_void};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ptr::null_mut;
 
 pub unsafe extern "C" fn create(name: Name, flags: c_uint, fcpl: Id, fapl: Id, dxpl: Id, _: Request) -> Item {
@@ -51,18 +52,45 @@ fn register(is_writable: bool, open: impl FnOnce() -> Outcome<Item>) -> Outcome<
     // SAFETY: the file is open.
     let describe = || unsafe {
         let fapl = connector::get_id(class().file_get, item, operation::FILE_GET_FAPL)?;
+        let (store, ranks) = (Store::new(root.container, root.object, is_writable), Ranks::of(fapl.0)?);
+        let number = ranks.find(|| Ok(number_of(store.query()?.ci_uuid) ^ pool_number(&fapl)))?;
         Ok(File {
             address: item.expose_provenance(),
-            number: connector::info_of(item, H5O_INFO_BASIC)?.file_number,
-            store: Store::new(root.container, root.object, is_writable),
-            ranks: Ranks::of(fapl.0)?,
+            number,
+            store,
+            ranks,
             fork_depth: fork::depth(),
+            forks: fork::count(),
         })
     };
     // SAFETY: it is closed once.
     let close = |_: &_| _ = unsafe { (class().file_close)(item, connector::default_dxpl(), null_mut()) };
     handles::add_file(describe().inspect_err(close)?);
     Ok(item)
+}
+
+/// The connector's `fileno` of a container that is opened by its UUID.
+fn number_of(uuid: [u8; 16]) -> u64 {
+    u128::from_le_bytes(uuid) as u64
+}
+
+/// Without entries, a file's name makes its UUID, which is then the same in all pools. Else it is 0.
+fn pool_number(fapl: &Open) -> u64 {
+    let number = |name: &[u8]| BuildHasherDefault::<DefaultHasher>::new().hash_one(name);
+    if std::env::var_os("HDF5_DAOS_BYPASS_DUNS").is_none() {
+        return 0;
+    }
+    if let Some(name) = std::env::var_os("DAOS_POOL") {
+        return number(name.as_encoded_bytes());
+    }
+    let mut info = null_mut();
+    // SAFETY: HDF5 checks IDs. The connector's info begins with the pool's name, and is allocated by `malloc`.
+    unsafe {
+        hdf5::H5Pget_vol_info(fapl.0, &mut info);
+        let found = number(vol::bytes(info.cast()));
+        libc::free(info);
+        found
+    }
 }
 
 pub unsafe extern "C" fn close(item: Item, dxpl: Id, _: Request) -> Status {
@@ -77,7 +105,9 @@ pub unsafe extern "C" fn close(item: Item, dxpl: Id, _: Request) -> Status {
             file.holders(|it| it.keeper = Some(keeper));
         }
         // Other ranks may have open what this one doesn't.
-        if may_free(&file) && (file.ranks.is_alone() || file.ranks.all(!file.has_open_objects())) {
+        if file.store.is_writable
+            && file.ranks.all(may_free(&file) && (file.ranks.is_alone() || !file.has_open_objects()))
+        {
             _ = file.ranks.lead(|| free_listed(&file));
         }
         if handles == 0 {
@@ -132,9 +162,9 @@ pub(super) fn free_unlinked(file: &File) {
     }
 }
 
-/// A forked child shares its parent's handle of the container, so it doesn't know what is open.
+/// After a fork, parent and child share one handle of the container, and neither knows what the other has open.
 fn may_free(file: &File) -> bool {
-    file.store.is_writable && file.fork_depth == fork::depth()
+    file.store.is_writable && file.forks == fork::count()
 }
 
 fn free_listed(file: &File) -> Outcome<()> {
@@ -152,8 +182,8 @@ fn free_listed(file: &File) -> Outcome<()> {
 fn is_only_user(file: &File) -> Outcome<bool> {
     let opens = handles::files_numbered(file.number);
     let is_own =
-        |other: &File| other.fork_depth == fork::depth() && (other.address == file.address || other.ranks.is_alone());
-    Ok(opens.iter().all(|other| is_own(other)) && file.store.open_handles()? == opens.len())
+        |other: &File| other.forks == fork::count() && (other.address == file.address || other.ranks.is_alone());
+    Ok(opens.iter().all(|other| is_own(other)) && file.store.query()?.ci_nhandles as usize == opens.len())
 }
 
 /// Lets the connector free a file that was closed before its objects.

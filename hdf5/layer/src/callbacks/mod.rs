@@ -9,12 +9,14 @@
 //! | `files` | opening and closing files and items; freeing unlinked objects |
 //! | `links`, `listings` | changing links; reading them |
 //! | `objects` | creating and opening objects; their names and infos |
+//! | `blobs` | values of variable length |
 //! | `attributes`, `attribute_values` | attributes; their values |
 //! | `datasets`, `extents` | creation properties and values; shapes |
 
 mod access;
 pub mod attribute_values;
 pub mod attributes;
+pub mod blobs;
 pub mod datasets;
 pub mod extents;
 pub mod files;

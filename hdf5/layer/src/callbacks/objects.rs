@@ -178,7 +178,7 @@ fn info_of(file: &File, object: Token, fields: c_uint) -> Outcome<ObjectInfo> {
         info.links = unlinked::link_count(&mut file.store.latest(), object)?.try_into().unwrap_or(c_uint::MAX);
     }
     if fields & H5O_INFO_NUM_ATTRS != 0 {
-        info.attributes = attributes::count(&file.store, object)?;
+        info.attributes = attributes::list(&file.store, object, &file.incomplete_attributes(object))?.len();
     }
     Ok(info)
 }

@@ -11,6 +11,7 @@ use super::order::Index;
 use super::{Store, Value, View};
 use crate::errors::{Failure, Kind, Outcome};
 use crate::types::Token;
+use std::collections::BTreeSet;
 
 const DATATYPE: u8 = b'T';
 const DATASPACE: u8 = b'S';
@@ -44,12 +45,29 @@ pub struct Description {
     pub properties: Vec<u8>,
 }
 
-pub fn list(store: &Store, object: Token) -> Outcome<Listing> {
-    Listing::take(store, object, is_ordered(store, object)?.then_some(Index::Attributes), names)
+impl Instance {
+    /// Whether it exists for a process that has yet to complete the instances `own`.
+    pub fn is_visible(self, own: &[u64]) -> bool {
+        self.is_complete || own.contains(&self.number)
+    }
 }
 
-pub fn count(store: &Store, object: Token) -> Outcome<u64> {
-    Ok(names(&mut store.latest(), object)?.len() as u64)
+/// Those that are [visible](Instance::is_visible).
+pub fn list(store: &Store, object: Token, own: &[u64]) -> Outcome<Listing> {
+    let mut listing = Listing::take(store, object, is_ordered(store, object)?.then_some(Index::Attributes), names)?;
+    let keys =
+        listing.by_name.iter().flat_map(|name| [DATASPACE, INSTANCE].map(|part| Attribute { object, name }.key(part)));
+    let values = store.latest().get_many(object, ATTRIBUTES, &keys.collect::<Vec<_>>())?;
+    let mut hidden = BTreeSet::new();
+    for (name, values) in listing.by_name.iter().zip(values.chunks(2)) {
+        if !decode_instance(values)?.is_some_and(|instance| instance.is_visible(own)) {
+            hidden.insert(name.clone());
+        }
+    }
+    for names in listing.by_creation.iter_mut().chain([&mut listing.by_name]) {
+        names.retain(|name| !hidden.contains(name));
+    }
+    Ok(listing)
 }
 
 impl Attribute<'_> {
@@ -58,9 +76,12 @@ impl Attribute<'_> {
         decode_instance(&view.get_many(self.object, ATTRIBUTES, &[self.key(DATASPACE), self.key(INSTANCE)])?)
     }
 
-    pub fn create(self, view: &mut View, description: &Description, instance: Instance) -> Outcome<()> {
-        if self.instance(view)?.is_some() {
-            return Err(Failure::new(Kind::Exists, "attribute already exists"));
+    /// It takes the place of one that isn't [visible](Instance::is_visible).
+    pub fn create(self, view: &mut View, description: &Description, instance: Instance, own: &[u64]) -> Outcome<()> {
+        match self.instance(view)? {
+            Some(found) if found.is_visible(own) => return Err(Failure::new(Kind::Exists, "attribute already exists")),
+            Some(_) => self.leave(view, None)?,
+            None => {}
         }
         let Description { datatype, dataspace, properties } = description;
         for (part, encoded) in [(DATATYPE, datatype), (DATASPACE, dataspace), (PROPERTIES, properties)] {

@@ -13,13 +13,15 @@
 //! | | `V-` and a name | an array of the values |
 //! | | `Num Attributes`, `Max Attribute Creation Order` | as for links |
 //! | | 0 and a position | the attribute's name |
+//! | 0 and the indexes of a chunk's first element | 0 | an array of its values, in row-major order |
 //! | a blob's ID, in the object before the root group | `Blob` | a value of variable length |
 //!
-//! Two keys are this library's own. They may be missing, and the connector passes over them:
+//! Three keys are this library's own. They may be missing, and the connector passes over them:
 //!
 //! | dkey | akey | value |
 //! |---|---|---|
 //! | `/Attribute` | `I-` and a name | a random number that tells it from earlier attributes of that name; 1 once it is complete, else 0 |
+//! | `/Internal Metadata` | `Erasing` | a random number, and the shape before a shrinking whose values aren't all punched yet |
 //! | `/Unlinked Objects`, in the root group | a token | 1: the object has lost its last link, and isn't freed yet |
 
 use crate::errors::{Failure, Kind, Outcome};
@@ -30,6 +32,8 @@ pub const METADATA: &[u8] = b"/Internal Metadata";
 pub const LINK_COUNT: &[u8] = b"Ref Count";
 pub const CREATION_PROPERTIES: &[u8] = b"Creation Property List";
 pub const DATASPACE: &[u8] = b"Dataspace";
+pub const ERASING: &[u8] = b"Erasing";
+pub const CHUNK: &[u8] = &[0];
 pub const LINK: &[u8] = b"Link";
 pub const LINK_ORDER: &[u8] = b"/Link Creation Order";
 pub const ATTRIBUTES: &[u8] = b"/Attribute";
@@ -102,6 +106,19 @@ pub fn decode_token(bytes: &[u8]) -> Outcome<Token> {
 
 pub fn decode_number(bytes: &[u8]) -> Outcome<u64> {
     bytes.try_into().map(u64::from_le_bytes).map_err(|_| damaged("number"))
+}
+
+pub fn decode_numbers(bytes: &[u8]) -> Outcome<Vec<u64>> {
+    bytes.chunks(size_of::<u64>()).map(decode_number).collect()
+}
+
+pub fn chunk_key(start: &[u64]) -> Vec<u8> {
+    std::iter::once(0).chain(start.iter().flat_map(|index| index.to_le_bytes())).collect()
+}
+
+/// `None` if the dkey is no chunk's.
+pub fn chunk_start(dkey: &[u8], rank: usize) -> Option<Vec<u64>> {
+    decode_numbers(dkey.strip_prefix(&[0])?).ok().filter(|start| start.len() == rank)
 }
 
 pub fn decode_name(bytes: &[u8]) -> Outcome<CString> {

@@ -8,6 +8,7 @@ use daos_sys::{
     daos_anchor_t, daos_handle_t, daos_iod_t, daos_key_desc_t, daos_obj_id_t, daos_recx_t,
 };
 use std::ffi::{c_int, c_uint};
+use std::ops::Range;
 use std::ptr::null_mut;
 
 /// The akeys of one request, and the keys of one listing.
@@ -246,6 +247,23 @@ impl Object {
         // SAFETY: the keys outlive the call.
         checked(unsafe {
             libdaos::daos_obj_punch_akeys(self.handle, self.tx, 0, &mut iov(dkey), count, keys, null_mut())
+        })
+    }
+
+    pub(super) fn punch_extents(&self, dkey: &[u8], akey: &[u8], extents: &[Range<u64>]) -> Outcome<()> {
+        let mut extents: Vec<_> =
+            extents.iter().map(|it| daos_recx_t { rx_idx: it.start, rx_nr: it.end - it.start }).collect();
+        let iod = &mut daos_iod_t {
+            iod_name: iov(akey),
+            iod_type: DAOS_IOD_ARRAY,
+            iod_size: 0,
+            iod_flags: 0,
+            iod_nr: extents.len() as u32,
+            iod_recxs: extents.as_mut_ptr(),
+        };
+        // SAFETY: the descriptor outlives the call. Records of size 0 have no buffers.
+        checked(unsafe {
+            libdaos::daos_obj_update(self.handle, self.tx, 0, &mut iov(dkey), 1, iod, null_mut(), null_mut())
         })
     }
 

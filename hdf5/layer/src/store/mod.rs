@@ -11,9 +11,11 @@
 //! | `order` | the indexes by creation order |
 //! | `links`, `attributes` | the members of a group; the attributes of an object |
 //! | `paths` | resolving paths, and walking below a group |
+//! | `chunks` | the shapes of datasets, and erasing what lies outside |
 //! | `unlinked` | link counts, and freeing objects without links |
 
 pub mod attributes;
+pub mod chunks;
 pub mod format;
 mod keys;
 pub mod links;

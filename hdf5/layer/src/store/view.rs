@@ -10,11 +10,14 @@ use daos_sys::{DAOS_OO_RO, DAOS_OO_RW, DAOS_TF_RDONLY, daos_cont_info_t, daos_ha
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ffi::c_uint;
+use std::ops::Range;
 use std::ptr::null_mut;
 use std::sync::{Mutex, PoisonError};
 
 /// The objects whose [`Tracking`] a store remembers.
 const TRACKING_CACHE_MAX: usize = 4096;
+/// A transaction is limited to 64 MiB, with all replicas. A longer value than this is written just before the commit, outside of it.
+const VALUE_BYTES_MAX: usize = 8 << 20;
 
 /// The container of an open file.
 pub struct Store {
@@ -76,12 +79,12 @@ impl Store {
         if self.is_writable { Ok(()) } else { Err(Failure::new(Kind::Connector, "no write intent on file")) }
     }
 
-    /// How often the container is open, in all processes.
-    pub fn open_handles(&self) -> Outcome<usize> {
+    /// The container's UUID, and how often it is open in all processes.
+    pub fn query(&self) -> Outcome<daos_cont_info_t> {
         let mut info = daos_cont_info_t::default();
         // SAFETY: libdaos checks handles; a place for the info.
         checked(unsafe { libdaos::daos_cont_query(self.container, &mut info, null_mut(), null_mut()) })?;
-        Ok(info.ci_nhandles as usize)
+        Ok(info)
     }
 
     /// Which creation orders an object tracks.
@@ -208,7 +211,18 @@ impl View<'_> {
         }
     }
 
-    pub(super) fn punch_dkey(&mut self, object: Token, dkey: &[u8]) {
+    /// Punches records of an array that this view neither changes otherwise nor reads again.
+    pub(super) fn punch_extents(
+        &mut self,
+        object: Token,
+        dkey: &[u8],
+        akey: &[u8],
+        extents: &[Range<u64>],
+    ) -> Outcome<()> {
+        self.object(object)?.punch_extents(dkey, akey, extents)
+    }
+
+    pub fn punch_dkey(&mut self, object: Token, dkey: &[u8]) {
         self.changes.insert((object, dkey.to_vec()), Change::Punch);
     }
 
@@ -226,14 +240,18 @@ impl View<'_> {
     }
 
     fn commit(&mut self) -> Outcome<()> {
-        for ((object, dkey), change) in std::mem::take(&mut self.changes) {
-            let object = self.object(object)?;
+        for ((token, dkey), change) in std::mem::take(&mut self.changes) {
+            let store = self.store;
+            let object = self.object(token)?;
             let Change::Akeys(akeys) = change else {
                 object.punch_dkey(&dkey)?;
                 continue;
             };
-            let set: Vec<_> =
-                akeys.iter().filter_map(|(akey, value)| Some((akey.as_slice(), value.as_ref()?))).collect();
+            let set = akeys.iter().filter_map(|(akey, value)| Some((akey.as_slice(), value.as_ref()?)));
+            let (set, long): (Vec<_>, Vec<_>) = set.partition(|(_, value)| value.bytes().len() <= VALUE_BYTES_MAX);
+            if !long.is_empty() {
+                store.latest().object(token)?.update(&dkey, &long)?;
+            }
             let punched: Vec<_> =
                 akeys.iter().filter(|(_, value)| value.is_none()).map(|(akey, _)| akey.as_slice()).collect();
             set.chunks(BATCH).try_for_each(|batch| object.update(&dkey, batch))?;
