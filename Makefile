@@ -291,6 +291,7 @@ consumers-long: stage
 	FILES=10000 compat-tests/consumers/pil4dfs.sh $(STAGE)
 	LONG=1 compat-tests/consumers/dfuse.sh $(STAGE)
 	LONG=1 compat-tests/consumers/pydaos.sh $(STAGE)
+	compat-tests/consumers/ai.sh $(STAGE)
 	compat-tests/consumers/page.sh $(STAGE)
 	compat-tests/consumers/nfs.sh $(STAGE)
 	compat-tests/consumers/grafana.sh
