@@ -68,6 +68,10 @@ fn survive_kills(system: &System, kills: u32) {
         }
         seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         std::thread::sleep(Duration::from_micros((seed >> 33) % 50_000));
+        // Eight short lives in a row would be a crash loop, whose restarts the server delays.
+        if kill % 7 == 6 {
+            std::thread::sleep(Duration::from_millis(2500));
+        }
         engines.iter().copied().for_each(crate::harness::kill);
         let fresh = system.wait_for_new_engine(&engines, Duration::from_secs(60));
         engines = vec![fresh.unwrap_or_else(|| panic!("the server did not restart the engine after kill {kill}"))];
