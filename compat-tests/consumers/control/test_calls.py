@@ -97,6 +97,7 @@ def test_concurrent_calls(client: Client) -> None:
     create = {"call": "create_pool", "label": "shared", "uuid": identity, "ranks": [1], **SMALL}
     results = client("at_once", requests=[create] * 3 + [{"call": "query_system"}] * 3)
     assert [it["uuid"] for it in results[:3]] == [identity] * 3 and [len(it) for it in results[3:]] == [3] * 3
+    client.fails(Code.EXIST, '"shared" has the UUID', "create_pool", label="other", uuid=identity, **SMALL)
     client("at_once", requests=[{"call": "update_pool_acl", "pool": "shared", "entries": [f"A::u{n}@:r"]} for n in range(4)])
     acl = client("get_pool_acl", pool="shared")
     assert len(acl["entries"]) == 2 + 4 and acl["owner_user"] == "root@"

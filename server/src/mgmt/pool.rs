@@ -63,8 +63,8 @@ impl PoolLifecycle {
     /// Creates a pool. A repeated request for a UUID that is Ready gets that pool's data.
     ///
     /// # Errors
-    /// `INVAL` for a wrong label, size or set of ranks, `EXIST` for a label in use, `AGAIN` while a pool of that UUID
-    /// is in the making. A failure on the engines is the `status` of the answer; nothing is left behind then.
+    /// `INVAL` for a wrong label, size or set of ranks, `EXIST` for a label, or another label's UUID, in use, `AGAIN` while
+    /// a pool of that UUID is in the making. A failure on the engines is the `status` of the answer; nothing is left behind then.
     pub async fn pool_create(&self, mut request: PoolCreateReq) -> Result<PoolCreateResp> {
         self.server.checked(&request.sys)?;
         self.pools.refuse_while_checking()?;
@@ -75,7 +75,12 @@ impl PoolLifecycle {
             false => Uuid::parse_str(&request.uuid)
                 .map_err(|_| Der::INVAL.err(format!("pool create: {:?} is not a UUID", request.uuid)))?,
         };
+        let label = label_of(&request.properties);
         match state.pools.get(&uuid) {
+            Some(pool) if pool.state == PoolState::Ready && label.is_some_and(|label| label != pool.label) => {
+                let taken = Der::EXIST.err(format!("pool {:?} has the UUID {uuid} already", pool.label));
+                return Err(taken.or_remedy("choose another UUID"));
+            }
             Some(pool) if pool.state == PoolState::Ready => return Ok(created(pool)),
             // An earlier attempt was cut off: this one starts over, when nothing is left of that.
             Some(pool) => self.discard(pool.clone()).await?,
