@@ -34,8 +34,8 @@ LAYERS = {
         "object::file::unused_body object::file::promotion object::file::change object::file::repair object::file::stream api"
     ),
     "hdf5/layer/src": (
-        "types vol random loader hdf5 errors libdaos fork ranks encodings selections datasets references store connector "
-        "handles beside_native callbacks objects links contents copy mounts entries files file_ids maps plugin"
+        "types vol loader random hdf5 errors libdaos fork ranks encodings selections datasets references store connector "
+        "handles beside_native callbacks objects links contents copy mounts entries files file_ids lookups maps plugin"
     ),
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",

@@ -13,6 +13,8 @@ if [ "${3:-}" != --inside ]; then
     "$here/../../scripts/install.sh" fuse3 valgrind
     PATH=$python/bin:$PATH "$stage/bin/daos_server" dev --engines 3 --targets 1 --size 256M --data-size 0 -- \
         daos_hdf5 --connector "$connector" python3 "$here/h5py_redundancy.py"
+    PATH=$python/bin:$PATH "$stage/bin/daos_server" dev --pool tank --size 256M --data-size 0 -- \
+        daos_hdf5 --connector "$connector" python3 "$here/h5py_full_pool.py"
     exec "$stage/bin/daos_server" dev --pool tank --cont box --data-size 0 -- "$0" "$stage" "$connector" --inside "$python"
 fi
 

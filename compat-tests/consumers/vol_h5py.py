@@ -24,6 +24,7 @@ import vol_checks.everyday  # noqa: E402
 import vol_checks.connector  # noqa: E402
 import vol_checks.company  # noqa: E402
 import vol_checks.entries  # noqa: E402
+import vol_checks.transfers  # noqa: E402
 import vol_checks.types  # noqa: E402, F401
 from vol_checks import CHECKS, SEED  # noqa: E402
 

@@ -11,7 +11,7 @@ import time
 import h5py
 import numpy as np
 
-from vol_checks import expect
+from vol_checks import expect, raises
 from vol_checks.connector import daos_check, refused
 
 PRELUDE = "import ctypes, os, sys, h5py, numpy as np\npath = sys.argv[1]\n"
@@ -182,6 +182,38 @@ def stale_resizes_are_refused(path):
             refused(lambda size=size: log.resize((size,)), "another process has resized")
         log.refresh()
         expect(log[:].tolist(), [1, 2, 3])
+
+
+@daos_check
+def writers_of_other_fields_keep_them(path):
+    with h5py.File(path, "w") as f:
+        f.create_dataset("x", (100,), [("a", "i4"), ("b", "i4")])
+    context = multiprocessing.get_context("fork")
+    turn = context.Barrier(2)
+
+    def write(field):
+        with h5py.File(path, "r+") as f:
+            for row in range(100):
+                turn.wait()
+                f["x"][field, row] = 1
+
+    writers = [context.Process(target=write, args=field) for field in "ab"]
+    for writer in writers:
+        writer.start()
+    for writer in writers:
+        writer.join()
+    with h5py.File(path) as f:
+        expect(f["x"][:].tolist(), [(1, 1)] * 100)
+
+
+@daos_check
+def failures_are_no_missing_names(path):
+    with h5py.File(path, "w") as f:
+        f["x"] = f.attrs["x"] = 1
+        attributes = f.attrs
+        subprocess.run(command("h5py.File(path, 'w')", path), check=True)
+        raises(OSError, f.get, "x")
+        raises(OSError, attributes.get, "x")
 
 
 @daos_check

@@ -123,3 +123,18 @@ def removed_files_are_listed(path):
     expect({container["container_type"] for container in listed}, {"HDF5"})
     missing = subprocess.run([*command, path, f"{path}/none"], capture_output=True, text=True, check=False)
     expect((missing.returncode != 0, f"{path}/none" in missing.stdout), (True, True))
+
+
+@daos_check
+def native_bytes_replace_a_file(path):
+    with h5py.File(path + "-native", "w", driver="stdio") as f:
+        f["x"] = 2
+    write(path, 1)
+    shutil.copyfile(path + "-native", path)
+    expect(read(path), 2)
+    for driver in ("core", "stdio"):
+        write(path, 1)
+        expect(read(path), 1)
+        with h5py.File(path, "w", driver=driver) as f:
+            f["x"] = 3
+        expect(read(path), 3)

@@ -88,7 +88,7 @@ pub struct Class {
     object_optional: Opaque,
     introspect: [Opaque; 3],
     request: [Opaque; 6],
-    blob_put: Opaque,
+    pub blob_put: unsafe extern "C" fn(Item, Opaque, usize, *mut c_void, *mut c_void) -> Status,
     pub blob_get: unsafe extern "C" fn(Item, Opaque, *mut c_void, usize, *mut c_void) -> Status,
     pub blob_specific: unsafe extern "C" fn(Item, *mut c_void, *mut Call) -> Status,
     blob_optional: Opaque,

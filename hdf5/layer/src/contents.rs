@@ -1,11 +1,14 @@
 //! Copies of single objects for `copy`: anonymous, with their values. Each comes with the original's creation properties.
 //! `None` leaves the cause on the error stack.
 
-use crate::errors::{self, Kind};
+use crate::beside_native::H5VLobject;
+use crate::errors::{self, Failure, Kind, Outcome};
 use crate::hdf5::{self, Open, done};
 use crate::selections::{BLOCK_BYTES, blocks};
+use crate::store::chunks;
 use crate::types::{DEFAULT, H5_INDEX_CRT_ORDER, H5_INDEX_NAME, H5_ITER_INC, H5T_REFERENCE, Id, RANK_MAX, Status};
-use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use crate::{datasets, handles};
+use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
 use std::ptr::{null, null_mut};
 
 /// Fails the copy.
@@ -80,7 +83,7 @@ pub fn dataset(original: &Open, target: Id) -> Option<(Open, Open)> {
     // SAFETY: HDF5 checks IDs; the arrays have room for any rank, and `transfer` gives buffers for the space in memory.
     unsafe {
         let properties = Open::new(hdf5::H5Dget_create_plist(original.0))?;
-        if let Some(feature) = crate::datasets::unsupported(properties.0) {
+        if let Some(feature) = datasets::unsupported(properties.0) {
             return refuse(&format!("the DAOS connector has no {feature}"));
         }
         let datatype = value_type(hdf5::H5Dget_type(original.0))?;
@@ -97,13 +100,62 @@ pub fn dataset(original: &Open, target: Id) -> Option<(Open, Open)> {
         if shape.is_empty() {
             through(&space)?;
         }
-        for (start, count) in blocks(shape, BLOCK_BYTES / hdf5::H5Tget_size(datatype.0).max(1) as u64) {
+        let elements = BLOCK_BYTES / hdf5::H5Tget_size(datatype.0).max(1) as u64;
+        let parts: Box<dyn Iterator<Item = (Vec<u64>, Vec<u64>)>> =
+            match few_written_chunks(original, &properties, shape)? {
+                Some(chunks) => Box::new(chunks.into_iter()),
+                None => Box::new(blocks(shape, elements)),
+            };
+        for (start, count) in parts {
             const H5S_SELECT_SET: c_int = 0;
             done(hdf5::H5Sselect_hyperslab(space.0, H5S_SELECT_SET, start.as_ptr(), null(), count.as_ptr(), null()))?;
             through(&Open::new(hdf5::H5Screate_simple(rank, count.as_ptr(), null()))?)?;
         }
         Some((copy, properties))
     }
+}
+
+/// Start and extent of a dataset's written chunks; `Some(None)` unless they are at most half of all.
+#[allow(clippy::type_complexity)]
+fn few_written_chunks(dataset: &Open, properties: &Open, shape: &[u64]) -> Option<Option<Vec<(Vec<u64>, Vec<u64>)>>> {
+    let find = || {
+        let Some(chunk) = datasets::chunk_of(properties.0)?.filter(|chunk| chunk.len() == shape.len()) else {
+            return Ok(None);
+        };
+        let all = shape.iter().zip(&chunk).fold(1, |all: u64, (size, chunk)| all.saturating_mul(size.div_ceil(*chunk)));
+        let starts = written_chunks(dataset, shape.len())?;
+        let clipped = |start: Vec<u64>| {
+            let count: Vec<u64> =
+                (0..shape.len()).map(|axis| shape[axis].saturating_sub(start[axis]).min(chunk[axis])).collect();
+            (!count.contains(&0)).then_some((start, count))
+        };
+        Ok((starts.len() as u64 <= all / 2).then(|| starts.into_iter().filter_map(clipped).collect()))
+    };
+    find().map_err(|failure: Failure| errors::fail(Kind::Connector, "unable to copy object", &failure.text)).ok()
+}
+
+/// Their first elements.
+fn written_chunks(dataset: &Open, rank: usize) -> Outcome<Vec<Vec<u64>>> {
+    struct Found {
+        rank: usize,
+        starts: Vec<Vec<u64>>,
+    }
+    unsafe extern "C" fn add(start: *const u64, _: c_uint, _: u64, _: u64, found: *mut c_void) -> Status {
+        // SAFETY: HDF5's indexes, and `found` below.
+        unsafe {
+            let found = &mut *found.cast::<Found>();
+            found.starts.push(std::slice::from_raw_parts(start, found.rank).into());
+        }
+        0
+    }
+    if hdf5::is_daos(dataset.0) {
+        let handle = handles::get(H5VLobject(dataset.0))?;
+        return chunks::stored_chunks(&handle.file.store, handle.object, rank);
+    }
+    let mut found = Found { rank, starts: Vec::new() };
+    // SAFETY: `add` takes `found`.
+    errors::called(unsafe { hdf5::H5Dchunk_iter(dataset.0, DEFAULT, add, (&raw mut found).cast()) })?;
+    Ok(found.starts)
 }
 
 /// Copies the attributes of an object that has these creation properties.

@@ -2,12 +2,13 @@
 
 use crate::errors::{self, Outcome, called};
 use crate::hdf5::{self, Open};
-use crate::types::{DEFAULT, Id};
+use crate::types::{DEFAULT, Id, RANK_MAX};
 use std::collections::BTreeSet;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr::{null, null_mut};
 use std::sync::{Mutex, PoisonError};
 
+const H5D_CHUNKED: c_int = 2;
 const H5D_VIRTUAL: c_int = 3;
 const H5D_FILL_VALUE_USER_DEFINED: c_int = 2;
 
@@ -42,7 +43,20 @@ pub fn warn_of_filters(dcpl: Id) {
     }
 }
 
-pub fn has_fill_value(dcpl: Id) -> Outcome<bool> {
+/// The shape of the chunks, if the layout has any.
+pub fn chunk_of(dcpl: Id) -> Outcome<Option<Vec<u64>>> {
+    let mut chunk = [0; RANK_MAX];
+    // SAFETY: HDF5 checks IDs; the array holds any rank.
+    unsafe {
+        if hdf5::H5Pget_layout(dcpl) != H5D_CHUNKED {
+            return Ok(None);
+        }
+        let rank = hdf5::H5Pget_chunk(dcpl, RANK_MAX as c_int, chunk.as_mut_ptr());
+        called(rank).map(|()| Some(chunk[..rank as usize].to_vec()))
+    }
+}
+
+fn has_fill_value(dcpl: Id) -> Outcome<bool> {
     let mut kind = 0;
     // SAFETY: HDF5 checks IDs; a place for the answer.
     called(unsafe { hdf5::H5Pfill_value_defined(dcpl, &mut kind) })?;
@@ -76,14 +90,14 @@ pub fn with_converted_fill_value(dcpl: Id, datatype: Id) -> Outcome<Option<Open>
 }
 
 /// Values in memory. What HDF5 has allocated for those of variable length is freed with them.
-pub struct Values {
+struct Values {
     datatype: Open,
-    pub space: Open,
-    pub bytes: Vec<u8>,
+    space: Open,
+    bytes: Vec<u8>,
 }
 
 impl Values {
-    pub fn zeroed(datatype: &Open, shape: &[u64]) -> Outcome<Values> {
+    fn zeroed(datatype: &Open, shape: &[u64]) -> Outcome<Values> {
         // SAFETY: HDF5 checks IDs; the rank is that of `shape`.
         unsafe {
             let space = Open::checked(hdf5::H5Screate_simple(shape.len() as c_int, shape.as_ptr(), null()))?;
@@ -92,7 +106,7 @@ impl Values {
         }
     }
 
-    pub fn as_mut_ptr(&mut self) -> *mut c_void {
+    fn as_mut_ptr(&mut self) -> *mut c_void {
         self.bytes.as_mut_ptr().cast()
     }
 }

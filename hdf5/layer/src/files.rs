@@ -43,7 +43,7 @@ enum Access {
 
 /// What is at a file's path.
 enum Found {
-    Link(Entry),
+    Link(Box<Entry>),
     Ordinary,
     /// No regular file, or no path at all: the connector's to judge.
     Other,
@@ -105,7 +105,7 @@ unsafe extern "C" fn H5Fopen_async(
 /// Whether the file is a native one.
 fn prepare_open(name: &CStr, flags: c_uint) -> Outcome<bool> {
     let entry = match found(name).map_err(|error| failure(name, &error))? {
-        Found::Link(entry) => entry,
+        Found::Link(entry) => *entry,
         other => return Ok(matches!(other, Found::Ordinary)),
     };
     let writes = flags & H5F_ACC_RDWR != 0;
@@ -346,10 +346,18 @@ fn directory_of(name: &CStr) -> &Path {
 }
 
 fn found(name: &CStr) -> io::Result<Found> {
-    if !has_entry(name) || !fs::metadata(path(name))?.is_file() {
+    let Some(metadata) = has_entry(name).then(|| fs::metadata(path(name))).transpose()?.filter(fs::Metadata::is_file)
+    else {
         return Ok(Found::Other);
+    };
+    // SAFETY: a string; HDF5 checks IDs.
+    let is_native =
+        || errors::silently(|| natively(DEFAULT, |fapl| unsafe { hdf5::H5Fis_accessible(name.as_ptr(), fapl) })) > 0;
+    // Whoever has written a native file over an entry has left its extended attribute.
+    if metadata.len() > 0 && is_native() {
+        return Ok(Found::Ordinary);
     }
-    Ok(Entry::at(path(name))?.map_or(Found::Ordinary, Found::Link))
+    Ok(Entry::at(path(name))?.map_or(Found::Ordinary, |entry| Found::Link(entry.into())))
 }
 
 /// Prepares a path for a new file, which the connector creates only where nothing is.

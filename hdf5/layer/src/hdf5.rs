@@ -2,7 +2,8 @@
 
 use crate::loader::{self, Library, fatal, functions};
 use crate::types::{
-    ErrorHandler, ErrorVisitor, GroupStat, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status, Token, Visitor, id_type,
+    ChunkVisitor, ErrorHandler, ErrorVisitor, GroupStat, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status, Token,
+    Visitor, id_type,
 };
 use std::ffi::{CStr, c_char, c_int, c_uint, c_ulong, c_void};
 use std::ptr::NonNull;
@@ -127,10 +128,14 @@ functions! {
     fn H5Aiterate2(id: Id, index: c_int, order: c_int, position: *mut u64, visitor: Visitor<()>, data: *mut c_void) ->
         Status;
     fn H5Aopen(at: Id, name: Name, aapl: Id) -> Id;
+    fn H5Aopen_by_name(at: Id, object: Name, name: Name, aapl: Id, lapl: Id) -> Id;
     fn H5Aread(attribute: Id, datatype: Id, buffer: *mut c_void) -> Status;
     fn H5Awrite(attribute: Id, datatype: Id, buffer: *mut c_void) -> Status;
+    fn H5Dchunk_iter(dataset: Id, dxpl: Id, visitor: ChunkVisitor, data: *mut c_void) -> Status;
     fn H5Dcreate2(at: Id, name: Name, datatype: Id, space: Id, lcpl: Id, dcpl: Id, dapl: Id) -> Id;
     fn H5Dcreate_anon(at: Id, datatype: Id, space: Id, dcpl: Id, dapl: Id) -> Id;
+    fn H5Dgather(space: Id, from: *const c_void, datatype: Id, size: usize, to: *mut c_void, visitor: *mut c_void, data:
+        *mut c_void) -> Status;
     fn H5Dget_create_plist(dataset: Id) -> Id;
     fn H5Dget_space(dataset: Id) -> Id;
     fn H5Dget_type(dataset: Id) -> Id;
@@ -207,6 +212,7 @@ functions! {
     fn H5Pget_chunk(dcpl: Id, rank: c_int, shape: *mut u64) -> c_int;
     fn H5Pget_copy_object(options: Id, flags: *mut c_uint) -> Status;
     fn H5Pget_create_intermediate_group(lcpl: Id, creates: *mut c_uint) -> Status;
+    fn H5Pget_data_transform(dxpl: Id, expression: *mut c_char, capacity: usize) -> isize;
     fn H5Pget_driver(fapl: Id) -> Id;
     fn H5Pget_external_count(dcpl: Id) -> c_int;
     fn H5Pget_fapl_mpio(fapl: Id, communicator: *mut usize, info: *mut c_void) -> Status;
@@ -240,6 +246,9 @@ functions! {
     fn H5Sget_simple_extent_npoints(space: Id) -> i64;
     fn H5Sget_simple_extent_type(space: Id) -> c_int;
     fn H5Soffset_simple(space: Id, offset: *const i64) -> Status;
+    fn H5Ssel_iter_create(space: Id, element_size: usize, flags: c_uint) -> Id;
+    fn H5Ssel_iter_get_seq_list(iterator: Id, capacity: usize, elements_max: usize, count: *mut usize, elements: *mut
+        usize, starts: *mut u64, lengths: *mut usize) -> Status;
     fn H5Sselect_adjust(space: Id, offset: *const i64) -> Status;
     fn H5Sselect_all(space: Id) -> Status;
     fn H5Sselect_hyperslab(space: Id, operation: c_int, start: *const u64, stride: *const u64, count: *const u64, block:
@@ -255,6 +264,8 @@ functions! {
     fn H5Tfind(from: Id, to: Id, data: *mut *mut c_void) -> *mut c_void;
     fn H5Tget_class(datatype: Id) -> c_int;
     fn H5Tget_create_plist(datatype: Id) -> Id;
+    fn H5Tget_member_index(datatype: Id, name: Name) -> c_int;
+    fn H5Tget_member_name(datatype: Id, member: c_uint) -> *mut c_char;
     fn H5Tget_member_type(datatype: Id, member: c_uint) -> Id;
     fn H5Tget_nmembers(datatype: Id) -> c_int;
     fn H5Tget_size(datatype: Id) -> usize;
@@ -267,5 +278,6 @@ functions! {
     fn H5VLis_connector_registered_by_name(name: Name) -> c_int;
     fn H5VLobject(id: Id) -> *mut c_void;
     fn H5VLwrap_register(item: *mut c_void, kind: c_int) -> Id;
+    fn H5free_memory(memory: *mut c_void) -> Status;
     fn H5open() -> Status;
 }

@@ -24,6 +24,7 @@
 //! | `file_ids` | `H5F_OBJ_LOCAL` |
 //! | `links`, `objects` | deprecated calls that HDF5 serves only for native files |
 //! | `copy`, `contents` | `H5Ocopy`: the hierarchy; the values |
+//! | `lookups` | failures of DAOS that h5py would take for a missing name |
 //! | `maps` | the one function of the map API that the connector calls |
 //!
 //! # Safety
@@ -48,6 +49,7 @@ mod hdf5;
 mod libdaos;
 mod links;
 mod loader;
+mod lookups;
 mod maps;
 mod mounts;
 mod objects;

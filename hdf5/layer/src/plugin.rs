@@ -59,6 +59,7 @@ extern "C" fn H5PLget_plugin_info() -> *const Class {
     class.object_open = objects::open;
     class.object_get = objects::get;
     class.object_specific = objects::specific;
+    class.blob_put = blobs::put;
     class.blob_get = blobs::get;
     class.blob_specific = blobs::specific;
     CLASS.get_or_init(|| class)

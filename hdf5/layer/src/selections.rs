@@ -4,6 +4,7 @@
 use crate::errors::{Failure, Kind, Outcome, called};
 use crate::hdf5::{self, Open};
 use crate::types::{Id, RANK_MAX, id_type};
+use std::ops::Range;
 use std::ptr::null;
 
 /// Bytes of a dataset that are in memory at a time, not counting what has variable length.
@@ -43,6 +44,32 @@ pub fn checked(space: Id) -> Outcome<Option<Open>> {
 pub fn count(selection: Id) -> Outcome<u64> {
     // SAFETY: HDF5 checks IDs.
     u64::try_from(unsafe { hdf5::H5Sget_select_npoints(selection) }).map_err(|_| Failure::from_stack())
+}
+
+/// Visits the selected elements in their order, as ranges of their row-major positions in the dataspace.
+pub fn each_sequence(selection: Id, mut visit: impl FnMut(Range<u64>) -> Outcome<()>) -> Outcome<()> {
+    const AT_ONCE: usize = 1024;
+    let (mut starts, mut lengths, mut left) = (vec![0; AT_ONCE], vec![0; AT_ONCE], count(selection)?);
+    // SAFETY: HDF5 checks IDs; the vectors have this length.
+    unsafe {
+        let iterator = Open::checked(hdf5::H5Ssel_iter_create(selection, 1, 0))?;
+        while left > 0 {
+            let (mut found, mut elements, places) = (0, 0, (starts.as_mut_ptr(), lengths.as_mut_ptr()));
+            called(hdf5::H5Ssel_iter_get_seq_list(
+                iterator.0,
+                AT_ONCE,
+                usize::MAX,
+                &mut found,
+                &mut elements,
+                places.0,
+                places.1,
+            ))?;
+            assert!(elements > 0, "a selection has the elements that it counts");
+            (0..found).try_for_each(|at| visit(starts[at]..starts[at] + lengths[at] as u64))?;
+            left -= elements as u64;
+        }
+    }
+    Ok(())
 }
 
 /// What `H5S_BLOCK` stands for: the selected elements, one after another.

@@ -117,3 +117,5 @@ pub type Visitor<Info> = unsafe extern "C" fn(Id, *const c_char, *const Info, *m
 pub type ErrorHandler = unsafe extern "C" fn(Id, *mut c_void) -> Status;
 /// `H5E_walk2_t`.
 pub type ErrorVisitor = unsafe extern "C" fn(c_uint, *const ErrorRecord, *mut c_void) -> Status;
+/// `H5D_chunk_iter_op_t`.
+pub type ChunkVisitor = unsafe extern "C" fn(*const u64, c_uint, u64, u64, *mut c_void) -> Status;

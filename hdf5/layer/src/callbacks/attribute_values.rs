@@ -5,7 +5,7 @@ use super::{blobs, status};
 use crate::encodings;
 use crate::errors::{Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle, OpenAttribute};
-use crate::hdf5::{self, CONNECTOR_NAME, Open};
+use crate::hdf5::{self, Open};
 use crate::store::Value;
 use crate::store::attributes::Attribute;
 use crate::types::{DEFAULT, Id, Status};
@@ -33,8 +33,7 @@ impl Transfer {
         // SAFETY: the caller's attribute, and so its file; HDF5 checks IDs.
         unsafe {
             let [datatype, space] = type_and_space(attribute)?;
-            let connector = Open::checked(hdf5::H5VLget_connector_id_by_name(CONNECTOR_NAME.as_ptr()))?;
-            let stored_type = Open::checked(hdf5::H5VLget_file_type(handle.file.item(), connector.0, datatype.0))?;
+            let stored_type = blobs::stored_type(&handle.file, &datatype)?;
             let stored_size = hdf5::H5Tget_size(stored_type.0);
             let memory_size = hdf5::H5Tget_size(memory_type);
             Ok(Transfer {
@@ -68,7 +67,7 @@ impl Transfer {
     fn convert(&self, [from, to]: [Id; 2], values: &mut [u8], background: &mut [u8], dxpl: Id) -> Outcome<()> {
         // SAFETY: HDF5 checks IDs; both buffers are those of `buffer`.
         called(unsafe {
-            hdf5::H5Tconvert(from, to, self.count, values.as_mut_ptr().cast(), background.as_mut_ptr().cast(), dxpl)
+            blobs::H5Tconvert(from, to, self.count, values.as_mut_ptr().cast(), background.as_mut_ptr().cast(), dxpl)
         })
     }
 }

@@ -1,14 +1,15 @@
 //! Creating datasets, and moving their values.
 
 use super::extents;
+use super::members::{self, MemberWrite};
 use super::objects::Creation;
 use super::{blobs, item, status};
-use crate::connector::{self, class};
-use crate::datasets::{self, Values};
+use crate::connector::{self, class, default_dxpl};
+use crate::datasets;
 use crate::errors::{self, Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle};
 use crate::hdf5::{self, Open};
-use crate::types::{H5T_COMPOUND, Id, Status};
+use crate::types::{Id, Status};
 use crate::vol::{Item, Location, Name, Request, operation};
 use crate::{references, selections};
 use std::ffi::c_void;
@@ -44,9 +45,9 @@ pub unsafe extern "C" fn create(
     })
 }
 
-/// The part of a read or write that concerns one dataset.
+/// The arguments of a read or write, as HDF5 gives them for one of its datasets.
 #[derive(Clone, Copy)]
-struct Transfer {
+struct Arguments {
     dataset: Item,
     memory_type: Id,
     memory: Id,
@@ -55,64 +56,88 @@ struct Transfer {
     buffer: *mut c_void,
 }
 
+/// Such arguments once they are checked, with dataspaces that the connector understands.
+struct Transfer {
+    given: Arguments,
+    handle: Handle,
+    datatype: Open,
+    selection: Open,
+    memory: Open,
+}
+
 impl Transfer {
+    /// # Safety
+    /// The dataset is open.
+    unsafe fn new(given: Arguments) -> Outcome<Transfer> {
+        let handle = handles::get(given.dataset)?;
+        let plain = |space| Ok(selections::checked(space)?.unwrap_or_else(|| Open::share(space)));
+        let selection = match given.selection {
+            // SAFETY: the caller's dataset.
+            H5S_ALL => unsafe { extents::space_of(given.dataset, &handle)? },
+            space => plain(space)?,
+        };
+        let memory = match given.memory {
+            H5S_ALL => selection.clone(),
+            H5S_BLOCK => selections::block_for(selection.0)?,
+            space => plain(space)?,
+        };
+        let count = selections::count(selection.0)?;
+        if count != selections::count(memory.0)? {
+            return Err(Failure::new(
+                Kind::Connector,
+                "src and dest dataspaces have different number of elements selected",
+            ));
+        }
+        if count > 0 && given.buffer.is_null() {
+            return Err(Failure::new(Kind::Connector, "no buffer is given"));
+        }
+        // SAFETY: HDF5 checks IDs; without a buffer only the length is asked for.
+        let transform_length = || unsafe { hdf5::H5Pget_data_transform(given.dxpl, null_mut(), 0) };
+        if given.dxpl != default_dxpl() && errors::silently(transform_length) > 0 {
+            return Err(Failure::new(
+                Kind::Unsupported,
+                "the DAOS connector has no data transforms: transform the values in memory",
+            ));
+        }
+        // SAFETY: the caller's dataset.
+        let datatype = unsafe { connector::get_id(class().dataset_get, given.dataset, operation::DATASET_GET_TYPE)? };
+        Ok(Transfer { given, handle, datatype, selection, memory })
+    }
+
     /// Hands it to one of the connector's callbacks.
     ///
     /// # Safety
-    /// The dataset is open, and the buffer holds the values of `memory`.
-    unsafe fn pass_to(mut self, callback: connector::Transfer, request: Request) -> Outcome<()> {
-        let Transfer { dataset, memory_type, memory, selection, dxpl, buffer } = &mut self;
+    /// The buffer holds the values of the dataspace in memory.
+    unsafe fn pass_to(&self, callback: connector::Transfer, request: Request) -> Outcome<()> {
+        let Arguments { dataset, memory_type, memory, selection, dxpl, buffer } =
+            &mut Arguments { memory: self.memory.0, selection: self.selection.0, ..self.given };
         // SAFETY: the caller's promise.
         called(unsafe { callback(1, dataset, memory_type, memory, selection, *dxpl, buffer, request) })
     }
 
-    /// Calls `work` with dataspaces that the connector understands.
-    ///
     /// # Safety
-    /// The dataset is open.
-    unsafe fn with_plain_spaces(self, handle: &Handle, work: impl FnOnce(Transfer) -> Outcome<()>) -> Outcome<()> {
-        let selection = match self.selection {
-            // SAFETY: the caller's dataset.
-            H5S_ALL => Some(unsafe { extents::space_of(self.dataset, handle)? }),
-            given => selections::checked(given)?,
-        };
-        let own = |space: &Option<Open>, given| space.as_ref().map_or(given, |space| space.0);
-        let memory = match self.memory {
-            H5S_ALL => None,
-            H5S_BLOCK => Some(selections::block_for(own(&selection, self.selection))?),
-            given => selections::checked(given)?,
-        };
-        work(Transfer { memory: own(&memory, self.memory), selection: own(&selection, self.selection), ..self })
-    }
-
-    /// # Safety
-    /// The dataset is open.
-    unsafe fn stored_type(self) -> Outcome<Open> {
-        // SAFETY: the caller's dataset.
-        unsafe { connector::get_id(class().dataset_get, self.dataset, operation::DATASET_GET_TYPE) }
-    }
-
-    /// Stores the fill value in the selected elements that have never been written. Before it writes some members of a compound, the
-    /// connector takes zeros for the others.
-    ///
-    /// # Safety
-    /// The dataset is open.
-    unsafe fn materialise_fill_values(self, datatype: &Open) -> Outcome<()> {
-        // SAFETY: the caller's dataset; HDF5 checks IDs; the buffer holds the selected values.
+    /// As [`Transfer::pass_to`].
+    unsafe fn write(&self, request: Request) -> Outcome<()> {
+        let (given, store) = (self.given, &self.handle.file.store);
+        // SAFETY: the caller's promise.
         unsafe {
-            if hdf5::H5Tdetect_class(self.memory_type, H5T_COMPOUND) <= 0
-                || hdf5::H5Tequal(datatype.0, self.memory_type) > 0
-                || !datasets::has_fill_value(
-                    connector::get_id(class().dataset_get, self.dataset, operation::DATASET_GET_DCPL)?.0,
-                )?
-            {
-                return Ok(());
+            if members::is_partial(given.memory_type, self.datatype.0)? {
+                let shape = extents::Extent::of(&self.selection)?.shape;
+                let chunk = extents::settled_chunk(given.dataset)?.unwrap_or_else(|| shape.clone());
+                let Arguments { memory_type, dxpl, .. } = given;
+                let write = MemberWrite {
+                    handle: &self.handle,
+                    datatype: &self.datatype,
+                    shape: &shape,
+                    chunk: &chunk,
+                    memory_type,
+                    dxpl,
+                };
+                return blobs::replacing(store, || write.run(self.selection.0, self.memory.0, given.buffer));
             }
-            let mut values = Values::zeroed(datatype, &[selections::count(self.selection)?])?;
-            let whole =
-                Transfer { memory_type: datatype.0, memory: values.space.0, buffer: values.as_mut_ptr(), ..self };
-            whole.pass_to(class().dataset_read, null_mut())?;
-            whole.pass_to(class().dataset_write, null_mut())
+            // Values of variable length are converted later if the write is asynchronous, and then delete their old blobs themselves.
+            let write = || self.pass_to(class().dataset_write, request);
+            if request.is_null() { blobs::replacing(store, write) } else { write() }
         }
     }
 }
@@ -123,9 +148,9 @@ fn check_conversion(from: Id, to: Id) -> Outcome<()> {
     errors::opened(unsafe { hdf5::H5Tfind(from, to, &mut null_mut()) }).map(drop)
 }
 
-/// The callbacks that read and write. The connector takes one dataset at a time.
+/// The callbacks that read and write. All datasets of a call are checked first, and the connector takes one at a time.
 macro_rules! transferring {
-    ($(fn $name:ident($transfer:ident, $request:ident) $body:block)*) => {$(
+    ($(fn $name:ident($transfer:ident, $request:ident) checks $check:block does $work:block)*) => {$(
         pub unsafe extern "C" fn $name(
             count: usize,
             datasets: *mut Item,
@@ -139,35 +164,32 @@ macro_rules! transferring {
             let $request = if count == 1 { request } else { null_mut() };
             // SAFETY: the contract: the arrays have so many elements.
             status(|| unsafe {
-                (0..count).try_for_each(|at| {
-                    let given = Transfer {
+                let checked = (0..count).map(|at| {
+                    let $transfer = Transfer::new(Arguments {
                         dataset: *datasets.add(at),
                         memory_type: *memory_types.add(at),
                         memory: *memories.add(at),
                         selection: *selections.add(at),
                         dxpl,
                         buffer: *buffers.add(at),
-                    };
-                    given.with_plain_spaces(&handles::get(given.dataset)?, |$transfer| $body)
-                })
+                    })?;
+                    $check.map(|()| $transfer)
+                });
+                checked.collect::<Outcome<Vec<Transfer>>>()?.iter().try_for_each(|$transfer| $work)
             })
         }
     )*};
 }
 
 transferring! {
-    fn read(transfer, request) {
-        check_conversion(transfer.stored_type()?.0, transfer.memory_type)?;
+    fn read(transfer, request) checks {
+        check_conversion(transfer.datatype.0, transfer.given.memory_type)
+    } does {
         transfer.pass_to(class().dataset_read, request)
     }
-    fn write(transfer, request) {
-        let datatype = transfer.stored_type()?;
-        check_conversion(transfer.memory_type, datatype.0)?;
-        let write = || {
-            transfer.materialise_fill_values(&datatype)?;
-            transfer.pass_to(class().dataset_write, request)
-        };
-        // Values of variable length are converted later if the write is asynchronous, and then delete their old blobs themselves.
-        if request.is_null() { blobs::replacing(&handles::get(transfer.dataset)?.file.store, write) } else { write() }
+    fn write(transfer, request) checks {
+        transfer.handle.file.store.check_writable().and_then(|()| check_conversion(transfer.given.memory_type, transfer.datatype.0))
+    } does {
+        transfer.write(request)
     }
 }

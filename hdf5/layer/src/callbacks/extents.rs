@@ -5,26 +5,24 @@
 
 use super::status;
 use crate::connector::{self, class, default_dxpl};
-use crate::encodings;
 use crate::errors::{Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle};
 use crate::hdf5::{self, Open};
 use crate::store::chunks::Dataset;
 use crate::types::{DEFAULT, Id, RANK_MAX, Status};
 use crate::vol::{self, Call, Item, Request, operation};
+use crate::{datasets, encodings};
 use std::ffi::c_int;
 use std::ptr::null_mut;
 
-const H5D_CHUNKED: c_int = 2;
-
 /// The current and the largest shape of a dataspace.
-struct Extent {
-    shape: Vec<u64>,
+pub(super) struct Extent {
+    pub shape: Vec<u64>,
     limits: Vec<u64>,
 }
 
 impl Extent {
-    fn of(space: &Open) -> Outcome<Extent> {
+    pub(super) fn of(space: &Open) -> Outcome<Extent> {
         let (mut shape, mut limits) = (vec![0; RANK_MAX], vec![0; RANK_MAX]);
         // SAFETY: HDF5 checks IDs; the vectors hold any rank.
         let rank = unsafe { hdf5::H5Sget_simple_extent_dims(space.0, shape.as_mut_ptr(), limits.as_mut_ptr()) };
@@ -104,33 +102,32 @@ pub unsafe extern "C" fn specific(dataset: Item, call: *mut Call, dxpl: Id, _: R
     })
 }
 
+/// Waits for a handle's asynchronous reads and writes, and gives the shape of the dataset's chunks if it has any.
+///
+/// # Safety
+/// The dataset is open.
+pub(super) unsafe fn settled_chunk(dataset: Item) -> Outcome<Option<Vec<u64>>> {
+    let flush = &mut Call { operation: operation::DATASET_FLUSH, arguments: 0 };
+    // SAFETY: the caller's dataset.
+    unsafe {
+        called((class().dataset_specific)(dataset, flush, default_dxpl(), null_mut()))?;
+        datasets::chunk_of(ask(dataset, operation::DATASET_GET_DCPL)?.0)
+    }
+}
+
 /// # Safety
 /// The dataset is open.
 unsafe fn resize(dataset: Item, handle: &Handle, old: &Extent, shape: &[u64]) -> Outcome<()> {
     let (store, ranks) = (&handle.file.store, handle.file.ranks.writers(DEFAULT)?);
     store.check_writable()?;
     // SAFETY: the caller's dataset.
-    let dcpl = unsafe { ask(dataset, operation::DATASET_GET_DCPL)? };
-    // SAFETY: HDF5 checks IDs.
-    if unsafe { hdf5::H5Pget_layout(dcpl.0) } != H5D_CHUNKED {
-        return Err(Failure::new(Kind::Connector, "dataset storage layout is not chunked"));
-    }
+    let chunk = unsafe { settled_chunk(dataset)? }.filter(|chunk| chunk.len() == shape.len());
+    let chunk = chunk.ok_or_else(|| Failure::new(Kind::Connector, "dataset storage layout is not chunked"))?;
     if let Some((size, limit)) = shape.iter().zip(&old.limits).find(|(size, limit)| size > limit) {
         let text = format!("dimension cannot exceed the existing maximal size (new: {size} max: {limit})");
         return Err(Failure::new(Kind::Connector, text));
     }
     let encoded = encodings::encoded_space(Extent { shape: shape.into(), limits: old.limits.clone() }.space()?.0)?;
-    let mut chunk = vec![0; shape.len()];
-    // Asynchronous writes end first.
-    let flush = &mut Call { operation: operation::DATASET_FLUSH, arguments: 0 };
-    // SAFETY: the caller's dataset; HDF5 checks IDs, and the vector has this length.
-    unsafe {
-        called(hdf5::H5Pget_chunk(dcpl.0, chunk.len() as c_int, chunk.as_mut_ptr()))?;
-        called((class().dataset_specific)(dataset, flush, default_dxpl(), null_mut()))?;
-    }
-    if chunk.contains(&0) {
-        return Err(Failure::new(Kind::Connector, "dimensionality of chunks doesn't match the dataspace"));
-    }
     let stored = Dataset { store, object: handle.object, shape: &old.shape, chunk: &chunk, decode_shape };
     ranks.lead(|| stored.resize(shape, &encoded))?;
     handle.shared(|shared| shared.shape = Some(shape.into()));

@@ -11,7 +11,8 @@
 //! | `objects` | creating and opening objects; their names and infos |
 //! | `blobs` | values of variable length |
 //! | `attributes`, `attribute_values` | attributes; their values |
-//! | `datasets`, `extents` | creation properties and values; shapes |
+//! | `extents` | the shapes of datasets |
+//! | `datasets`, `members` | their creation and values; writes of some members of a compound |
 
 mod access;
 pub mod attribute_values;
@@ -22,6 +23,7 @@ pub mod extents;
 pub mod files;
 pub mod links;
 pub mod listings;
+mod members;
 pub mod objects;
 
 pub use access::handle_of;

@@ -94,7 +94,7 @@ impl Dataset<'_> {
         }
         for start in cut {
             for extents in extents_outside(self.chunk, &self.kept(&start)).chunks(EXTENTS_AT_ONCE) {
-                if !step(&|view| view.punch_extents(self.object, &format::chunk_key(&start), CHUNK, extents))? {
+                if !step(&|view| view.set_extents(self.object, &format::chunk_key(&start), CHUNK, extents, &[]))? {
                     return Ok(());
                 }
             }
@@ -125,14 +125,18 @@ impl Dataset<'_> {
         };
         let mut starts: Vec<Vec<u64>> = shrunk().flat_map(along).take(UNLISTED_MAX + 1).collect();
         if starts.len() > UNLISTED_MAX {
-            let stored = self.store.latest().dkeys(self.object)?;
-            starts = stored.iter().filter_map(|dkey| format::chunk_start(dkey, old.len())).collect();
+            starts = stored_chunks(self.store, self.object, old.len())?;
             starts.retain(|start| shrunk().any(|axis| start[axis].saturating_add(self.chunk[axis]) > self.shape[axis]));
         }
         starts.sort_unstable();
         starts.dedup();
         Ok(starts)
     }
+}
+
+/// The first elements of a dataset's chunks that have been written.
+pub fn stored_chunks(store: &Store, dataset: Token, rank: usize) -> Outcome<Vec<Vec<u64>>> {
+    Ok(store.latest().dkeys(dataset)?.iter().filter_map(|dkey| format::chunk_start(dkey, rank)).collect())
 }
 
 /// The elements of a chunk, in row-major order, that lie outside a block at its origin.

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | `/Internal Metadata` | `Ref Count` | the number of hard links; 1 if it is missing |
 //! | | `Creation Property List`, `Dataspace` | in HDF5's encodings |
+//! | | `Fill Value` | if the program has set one |
 //! | a link's name | `Link` | 0 and a token, or 1 and a path |
 //! | | `/Link Creation Order` | its creation number |
 //! | `/Link Creation Order` | `Num Links`, `Max Link Creation Order` | the length of the index; the next creation number |
@@ -32,6 +33,7 @@ pub const METADATA: &[u8] = b"/Internal Metadata";
 pub const LINK_COUNT: &[u8] = b"Ref Count";
 pub const CREATION_PROPERTIES: &[u8] = b"Creation Property List";
 pub const DATASPACE: &[u8] = b"Dataspace";
+pub const FILL_VALUE: &[u8] = b"Fill Value";
 pub const ERASING: &[u8] = b"Erasing";
 pub const CHUNK: &[u8] = &[0];
 pub const LINK: &[u8] = b"Link";

@@ -68,6 +68,26 @@ fn writable_iov(bytes: &mut [u8]) -> d_iov_t {
     d_iov_t { iov_buf: bytes.as_mut_ptr().cast(), iov_buf_len: bytes.len(), iov_len: bytes.len() }
 }
 
+fn list_of(buffer: &mut d_iov_t) -> d_sg_list_t {
+    d_sg_list_t { sg_nr: 1, sg_nr_out: 0, sg_iovs: buffer }
+}
+
+fn records_of(extents: &[Range<u64>]) -> Vec<daos_recx_t> {
+    extents.iter().map(|extent| daos_recx_t { rx_idx: extent.start, rx_nr: extent.end - extent.start }).collect()
+}
+
+/// The descriptor of extents that have so many bytes together.
+fn array_iod(akey: &[u8], extents: &mut [daos_recx_t], bytes: usize) -> daos_iod_t {
+    daos_iod_t {
+        iod_name: iov(akey),
+        iod_type: DAOS_IOD_ARRAY,
+        iod_size: bytes as u64 / extents.iter().map(|extent| extent.rx_nr).sum::<u64>().max(1),
+        iod_flags: 0,
+        iod_nr: extents.len() as u32,
+        iod_recxs: extents.as_mut_ptr(),
+    }
+}
+
 impl Descriptors {
     fn push_single(&mut self, akey: &[u8], value_bytes: usize, buffer: d_iov_t) {
         self.iods.push(daos_iod_t {
@@ -96,8 +116,7 @@ impl Descriptors {
         {
             iod.iod_recxs = extent;
         }
-        self.lists =
-            self.buffers.iter_mut().map(|buffer| d_sg_list_t { sg_nr: 1, sg_nr_out: 0, sg_iovs: buffer }).collect();
+        self.lists = self.buffers.iter_mut().map(list_of).collect();
         self.iods.len() as c_uint
     }
 }
@@ -187,7 +206,7 @@ impl Object {
         let mut buffer = vec![0; 32 << 10];
         while u32::from(anchor.da_type) != DAOS_ANCHOR_TYPE_EOF {
             let (mut count, mut place) = (BATCH as u32, writable_iov(&mut buffer));
-            let list = &mut d_sg_list_t { sg_nr: 1, sg_nr_out: 0, sg_iovs: &mut place };
+            let list = &mut list_of(&mut place);
             let (object, tx, descriptors) = (self.handle, self.tx, lengths.as_mut_ptr());
             // SAFETY: places for so many keys, which outlive the call.
             let code: c_int = unsafe {
@@ -250,21 +269,29 @@ impl Object {
         })
     }
 
-    pub(super) fn punch_extents(&self, dkey: &[u8], akey: &[u8], extents: &[Range<u64>]) -> Outcome<()> {
-        let mut extents: Vec<_> =
-            extents.iter().map(|it| daos_recx_t { rx_idx: it.start, rx_nr: it.end - it.start }).collect();
-        let iod = &mut daos_iod_t {
-            iod_name: iov(akey),
-            iod_type: DAOS_IOD_ARRAY,
-            iod_size: 0,
-            iod_flags: 0,
-            iod_nr: extents.len() as u32,
-            iod_recxs: extents.as_mut_ptr(),
-        };
-        // SAFETY: the descriptor outlives the call. Records of size 0 have no buffers.
+    /// Reads extents of an array over `bytes`, which has their size. Records that were never written keep their bytes.
+    pub(super) fn fetch_extents(
+        &self,
+        dkey: &[u8],
+        akey: &[u8],
+        extents: &[Range<u64>],
+        bytes: &mut [u8],
+    ) -> Outcome<()> {
+        let (mut extents, mut buffer) = (records_of(extents), writable_iov(bytes));
+        let (iod, list) = (&mut array_iod(akey, &mut extents, bytes.len()), &mut list_of(&mut buffer));
+        // SAFETY: the descriptors and their buffer outlive the call.
         checked(unsafe {
-            libdaos::daos_obj_update(self.handle, self.tx, 0, &mut iov(dkey), 1, iod, null_mut(), null_mut())
+            libdaos::daos_obj_fetch(self.handle, self.tx, 0, &mut iov(dkey), 1, iod, list, null_mut(), null_mut())
         })
+    }
+
+    /// Writes extents of an array. Without bytes, it punches them.
+    pub(super) fn update_extents(&self, dkey: &[u8], akey: &[u8], extents: &[Range<u64>], bytes: &[u8]) -> Outcome<()> {
+        let (mut extents, mut buffer) = (records_of(extents), iov(bytes));
+        let (iod, list) = (&mut array_iod(akey, &mut extents, bytes.len()), &mut list_of(&mut buffer));
+        let list = if bytes.is_empty() { null_mut() } else { std::ptr::from_mut(list) };
+        // SAFETY: the descriptors and their buffer outlive the call. A transaction copies them.
+        checked(unsafe { libdaos::daos_obj_update(self.handle, self.tx, 0, &mut iov(dkey), 1, iod, list, null_mut()) })
     }
 
     pub(super) fn punch_dkey(&self, dkey: &[u8]) -> Outcome<()> {

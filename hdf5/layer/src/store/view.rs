@@ -211,15 +211,28 @@ impl View<'_> {
         }
     }
 
-    /// Punches records of an array that this view neither changes otherwise nor reads again.
-    pub(super) fn punch_extents(
+    /// Reads extents of an array over `bytes`, without this view's changes. Records that were never written keep their bytes.
+    pub fn get_extents(
         &mut self,
         object: Token,
         dkey: &[u8],
         akey: &[u8],
         extents: &[Range<u64>],
+        bytes: &mut [u8],
     ) -> Outcome<()> {
-        self.object(object)?.punch_extents(dkey, akey, extents)
+        self.object(object)?.fetch_extents(dkey, akey, extents, bytes)
+    }
+
+    /// Writes extents of an array that this view neither changes otherwise nor reads again. Without bytes, it punches them.
+    pub fn set_extents(
+        &mut self,
+        object: Token,
+        dkey: &[u8],
+        akey: &[u8],
+        extents: &[Range<u64>],
+        bytes: &[u8],
+    ) -> Outcome<()> {
+        self.object(object)?.update_extents(dkey, akey, extents, bytes)
     }
 
     pub fn punch_dkey(&mut self, object: Token, dkey: &[u8]) {
