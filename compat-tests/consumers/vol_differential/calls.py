@@ -110,7 +110,9 @@ class Drawer:
         if self.maybe() and not (datatype.names and datatype.hasobject):
             options["fillvalue"] = values.array(self.random, datatype, ())[()]
             self.may_be_read_only &= not datatype.hasobject
-        return lambda side: side.hold(side.item(at).create_dataset(path, **options))
+        # By default, what was never written in a native dataset without chunks has the bytes of deleted objects.
+        native = self.native
+        return lambda side: side.hold(side.item(at).create_dataset(path, fill_time="alloc" if side is native else None, **options))
 
     def assign(self):
         at, path, datatype = self.handle(), self.path(), self.random.choice(values.DATATYPES)
@@ -226,7 +228,7 @@ class Drawer:
         if (at := self.handle(h5py.Dataset, lambda item: item.dtype.names and item.shape)) is None:
             return None
         dataset = self.native.item(at)
-        index = tuple(slice(self.random.randint(0, size), None) for size in dataset.shape)
+        index = tuple(slice(self.random.randint(0, size // 2), None, self.random.choice([1, 1, 2, 3])) for size in dataset.shape)
         field = dataset.dtype.names[self.random.choice([0, -1])]
         value = self.values_for(dataset, index, dataset.dtype)[field]
         return lambda side: side.item(at).__setitem__((*index, field), value)
