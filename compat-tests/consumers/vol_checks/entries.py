@@ -8,6 +8,7 @@ import subprocess
 import h5py
 
 from vol_checks import expect
+from vol_checks.company import command
 from vol_checks.connector import container_of, daos_check, exists, refused
 
 
@@ -131,9 +132,13 @@ def native_bytes_replace_a_file(path):
         f["x"] = 2
     write(path, 1)
     shutil.copyfile(path + "-native", path)
-    expect(read(path), 2)
+    opened = subprocess.run(command("print(h5py.File(path)['x'][()])", path), capture_output=True, text=True, check=True)
+    expect((opened.stdout, "truncate -s 0" in opened.stderr), ("2\n", True))
+    os.truncate(path, 0)
+    expect(read(path), 1)
     for driver in ("core", "stdio"):
         write(path, 1)
+        refused(lambda driver=driver: h5py.File(path, "r+", driver=driver), "open it without a driver")
         expect(read(path), 1)
         with h5py.File(path, "w", driver=driver) as f:
             f["x"] = 3

@@ -1,6 +1,7 @@
 """Reads, writes and copies that the connector would make wrongly, in part, or for ever."""
 
 import ctypes
+import multiprocessing
 
 import h5py
 import numpy as np
@@ -44,3 +45,68 @@ def sparse_datasets_are_copied(path):
         x[5, 5], x[-1, -1] = 1, 2
         f.copy(x, "y")
         expect([f["y"][at, at] for at in (5, 6, 5000, -1)], [1, 7, 7, 2])
+
+
+@check
+def sparse_native_datasets_are_copied(path):
+    with h5py.File(path + "-native", "w", driver="stdio", libver="latest") as native, h5py.File(path, "w") as f:
+        for number, limits in enumerate([(8, None), (None, 8), (None, None), (16, 16)]):
+            x = native.create_dataset(f"{number}", (8, 8), "i4", chunks=(2, 2), maxshape=limits)
+            x[2:4, 0:2], x[6:8, 2:4] = 7, 9
+            native.copy(x, f)
+            expect(f[x.name][:].tolist(), x[:].tolist())
+
+
+class Row(ctypes.Structure):
+    _fields_ = (("number", ctypes.c_int64), ("text", ctypes.c_char_p))
+
+
+class Sequence(ctypes.Structure):
+    _fields_ = (("length", ctypes.c_size_t), ("values", ctypes.c_void_p))
+
+
+def text_type():
+    text = h5py.h5t.C_S1.copy()
+    text.set_size(h5py.h5t.VARIABLE)
+    return text
+
+
+def write_all(dataset, datatype, values):
+    everything = [ctypes.c_int64(0)] * 3
+    return hdf5_library().H5Dwrite(ctypes.c_int64(dataset.id), ctypes.c_int64(datatype.id), *everything, ctypes.byref(values))
+
+
+@daos_check
+def fill_values_keep_their_strings(path):
+    row, dcpl = h5py.h5t.create(h5py.h5t.COMPOUND, ctypes.sizeof(Row)), h5py.h5p.create(h5py.h5p.DATASET_CREATE)
+    row.insert(b"number", Row.number.offset, h5py.h5t.NATIVE_INT64)
+    row.insert(b"text", Row.text.offset, text_type())
+    expect(hdf5_library().H5Pset_fill_value(ctypes.c_int64(dcpl.id), ctypes.c_int64(row.id), ctypes.byref(Row(5, b"fill"))), 0)
+    with h5py.File(path, "w") as f:
+        x = h5py.h5d.create(f.id, b"x", row, h5py.h5s.create_simple((1,)), dcpl)
+        refused(lambda: f["x"].__setitem__(("number", 0), 1), "write whole elements")
+        expect(write_all(x, row, Row(2, b"new")), 0)
+    with h5py.File(path) as f:
+        expect(f["x"][:].tolist(), [(2, b"new")])
+
+
+@daos_check
+def writers_replace_nested_values(path):
+    datatype, context = h5py.h5t.vlen_create(text_type()), multiprocessing.get_context("fork")
+    with h5py.File(path, "w") as f:
+        h5py.h5d.create(f.id, b"x", datatype, h5py.h5s.create_simple((20,)))
+    turn, words = context.Barrier(2), (ctypes.c_char_p * 2)(b"ab", b"cd")
+    values = (Sequence * 20)(*[Sequence(2, ctypes.addressof(words))] * 20)
+
+    def write():
+        with h5py.File(path, "r+") as f:
+            x = f["x"]
+            turn.wait()
+            expect({write_all(x.id, datatype, values) for _ in range(60)}, {0})
+
+    writers = [context.Process(target=write) for _ in range(2)]
+    for writer in writers:
+        writer.start()
+    for writer in writers:
+        writer.join()
+    expect([writer.exitcode for writer in writers], [0, 0])

@@ -9,7 +9,7 @@ use crate::store::chunks;
 use crate::types::{DEFAULT, H5_INDEX_CRT_ORDER, H5_INDEX_NAME, H5_ITER_INC, H5T_REFERENCE, Id, RANK_MAX, Status};
 use crate::{datasets, handles};
 use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
-use std::ptr::{null, null_mut};
+use std::ptr::null;
 
 /// Fails the copy.
 pub fn refuse<T>(cause: &str) -> Option<T> {
@@ -94,15 +94,15 @@ pub fn dataset(original: &Open, target: Id) -> Option<(Open, Open)> {
             let write = |buffer| hdf5::H5Dwrite(copy.0, datatype.0, memory.0, space.0, DEFAULT, buffer);
             transfer(&datatype, memory, read, write)
         };
-        let mut shape = [0; RANK_MAX];
-        let rank = hdf5::H5Sget_simple_extent_dims(space.0, shape.as_mut_ptr(), null_mut());
+        let [mut shape, mut limits] = [[0; RANK_MAX]; 2];
+        let rank = hdf5::H5Sget_simple_extent_dims(space.0, shape.as_mut_ptr(), limits.as_mut_ptr());
         let shape = &shape[..usize::try_from(rank).ok()?];
         if shape.is_empty() {
             through(&space)?;
         }
         let elements = BLOCK_BYTES / hdf5::H5Tget_size(datatype.0).max(1) as u64;
         let parts: Box<dyn Iterator<Item = (Vec<u64>, Vec<u64>)>> =
-            match few_written_chunks(original, &properties, shape)? {
+            match few_written_chunks(original, &properties, shape, &limits)? {
                 Some(chunks) => Box::new(chunks.into_iter()),
                 None => Box::new(blocks(shape, elements)),
             };
@@ -117,7 +117,17 @@ pub fn dataset(original: &Open, target: Id) -> Option<(Open, Open)> {
 
 /// Start and extent of a dataset's written chunks; `Some(None)` unless they are at most half of all.
 #[allow(clippy::type_complexity)]
-fn few_written_chunks(dataset: &Open, properties: &Open, shape: &[u64]) -> Option<Option<Vec<(Vec<u64>, Vec<u64>)>>> {
+fn few_written_chunks(
+    dataset: &Open,
+    properties: &Open,
+    shape: &[u64],
+    limits: &[u64],
+) -> Option<Option<Vec<(Vec<u64>, Vec<u64>)>>> {
+    // HDF5 (1.14.6) lists the chunks of a native dataset at wrong places if its only unlimited axis isn't the first.
+    let unlimited: Vec<usize> = (0..shape.len()).filter(|axis| limits[*axis] == u64::MAX).collect();
+    if matches!(unlimited[..], [axis] if axis > 0) && !hdf5::is_daos(dataset.0) {
+        return Some(None);
+    }
     let find = || {
         let Some(chunk) = datasets::chunk_of(properties.0)?.filter(|chunk| chunk.len() == shape.len()) else {
             return Ok(None);

@@ -66,6 +66,10 @@ unsafe extern "C" fn H5Fopen(name: *const c_char, flags: c_uint, fapl: Id) -> Id
     let refuse = |failure: Failure| errors::fail(Kind::File, "unable to open file", &failure.text).into();
     match access(fapl) {
         Access::OtherConnector => open(fapl),
+        // HDF5 would make an empty native file of the entry.
+        Access::NativeDriver if flags & H5F_ACC_RDWR != 0 && matches!(found(name), Ok(Found::Link(_))) => refuse(
+            Failure::new(Kind::File, format!("{name:?} is a file of the DAOS connector: open it without a driver")),
+        ),
         Access::NativeDriver => natively(fapl, open),
         Access::Daos => {
             match ranks_of(fapl).and_then(|ranks| ranks.find(|| prepare_open(name, flags).map(u64::from))) {
@@ -106,7 +110,16 @@ unsafe extern "C" fn H5Fopen_async(
 fn prepare_open(name: &CStr, flags: c_uint) -> Outcome<bool> {
     let entry = match found(name).map_err(|error| failure(name, &error))? {
         Found::Link(entry) => *entry,
-        other => return Ok(matches!(other, Found::Ordinary)),
+        Found::Ordinary => {
+            if matches!(Entry::at(path(name)), Ok(Some(_))) {
+                errors::warn(&format!(
+                    "{name:?} was a file of the DAOS connector, and now holds a native file, which is opened. `truncate -s 0` gives \
+                     the old contents back; `setfattr -x user.daos` keeps the new ones, and ends this warning"
+                ));
+            }
+            return Ok(true);
+        }
+        Found::Other => return Ok(false),
     };
     let writes = flags & H5F_ACC_RDWR != 0;
     match entry.origin() {

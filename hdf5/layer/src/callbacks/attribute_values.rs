@@ -1,13 +1,13 @@
 //! The values of attributes.
 
 use super::attributes::{take_incomplete, type_and_space};
-use super::{blobs, status};
+use super::{blobs, members, status};
 use crate::encodings;
 use crate::errors::{Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle, OpenAttribute};
 use crate::hdf5::{self, Open};
-use crate::store::Value;
 use crate::store::attributes::Attribute;
+use crate::store::{Value, View};
 use crate::types::{DEFAULT, Id, Status};
 use crate::vol::{Item, Request};
 use std::ffi::c_void;
@@ -57,10 +57,10 @@ impl Transfer {
     }
 
     /// A buffer that begins with the stored values.
-    fn stored(&self) -> Outcome<Vec<u8>> {
+    fn stored(&self, view: &mut View) -> Outcome<Vec<u8>> {
         let mut buffer = self.buffer();
         let values = &mut buffer[..self.count * self.stored_size];
-        self.attribute().read(&mut self.handle.file.store.latest(), self.open.instance, self.stored_size, values)?;
+        self.attribute().read(view, self.open.instance, self.stored_size, values)?;
         Ok(buffer)
     }
 
@@ -79,7 +79,8 @@ pub unsafe extern "C" fn read(attribute: Item, memory_type: Id, memory: *mut c_v
         if transfer.count == 0 {
             return Ok(());
         }
-        let (mut values, bytes) = (transfer.stored()?, transfer.count * transfer.memory_size);
+        let (mut values, bytes) =
+            (transfer.stored(&mut transfer.handle.file.store.latest())?, transfer.count * transfer.memory_size);
         // Members of a compound that the attribute lacks keep what the program has there.
         let mut background = transfer.buffer();
         background.as_mut_ptr().copy_from_nonoverlapping(memory.cast(), bytes);
@@ -104,15 +105,23 @@ pub unsafe extern "C" fn write(
         if transfer.count == 0 {
             return Ok(());
         }
-        let write = || {
+        let converted = |view: &mut View| {
             let is_new = handle.shared(|shared| shared.incomplete_attributes.contains(&instance)) == Some(true);
-            let mut background = if is_new { transfer.buffer() } else { transfer.stored()? };
+            let mut background = if is_new { transfer.buffer() } else { transfer.stored(view)? };
             let mut bytes = transfer.buffer();
             bytes.as_mut_ptr().copy_from_nonoverlapping(memory.cast(), transfer.count * transfer.memory_size);
             transfer.convert([memory_type, transfer.stored_type.0], &mut bytes, &mut background, dxpl)?;
             bytes.truncate(transfer.count * transfer.stored_size);
-            let values = Value::Array { record_bytes: transfer.stored_size, bytes };
-            handle.file.store.change(|view| transfer.attribute().write(view, instance, Some(values.clone())))?;
+            Ok(Value::Array { record_bytes: transfer.stored_size, bytes })
+        };
+        let write = || {
+            // Members that stay are read in the transaction.
+            let is_partial = members::is_partial(memory_type, transfer.stored_type.0)?;
+            let whole = (!is_partial).then(|| converted(&mut handle.file.store.latest())).transpose()?;
+            handle.file.store.change(|view| {
+                let values = whole.clone().map_or_else(|| converted(view), Ok)?;
+                transfer.attribute().write(view, instance, Some(values))
+            })?;
             take_incomplete(handle, instance);
             Ok(())
         };

@@ -3,8 +3,9 @@
 //! It deletes the old ones before the new values are stored. A write that then fails, or whose process is killed, would leave values
 //! without their blobs. So they are deleted after the write.
 //!
-//! HDF5 (1.14.6) frees a blob's ID as a pointer if storing a later one fails, as on a full pool. So within `H5Tconvert` storing never
-//! fails: the blobs are gathered into transactions, and the conversion fails at its end.
+//! HDF5 (1.14.6) frees a blob's ID as a pointer if the conversion of a write fails later: because the pool is full, or an old blob with the
+//! IDs of nested ones can't be read. So within `H5Tconvert` neither fails: the blobs are gathered into transactions, and the conversion
+//! fails at its end.
 
 use super::status;
 use crate::connector::class;
@@ -34,21 +35,17 @@ struct Gathered {
     blobs: Vec<(BlobId, Value)>,
     bytes: usize,
     failure: Option<Failure>,
-}
-
-/// The blobs of the values that a write replaces.
-#[derive(Default)]
-struct Replaced {
-    ids: Vec<BlobId>,
-    /// A stored value whose blobs stay.
-    spared: Vec<u8>,
+    /// Whether it has stored or deleted any, and so belongs to a write.
+    is_writing: bool,
+    /// Whether one has been given as zeros, because another process has deleted it.
+    has_missed: bool,
 }
 
 thread_local! {
     /// While this thread converts.
     static GATHERED: RefCell<Option<Gathered>> = const { RefCell::new(None) };
-    /// While this thread writes.
-    static REPLACED: RefCell<Option<Replaced>> = const { RefCell::new(None) };
+    /// While this thread writes: the blobs of the values that it replaces.
+    static REPLACED: RefCell<Option<Vec<BlobId>>> = const { RefCell::new(None) };
 }
 
 /// A datatype as it is stored: with blob IDs in place of pointers.
@@ -62,11 +59,10 @@ pub(super) fn stored_type(file: &File, datatype: &Open) -> Outcome<Open> {
 
 /// Makes a write that has ended when it returns. If the old blobs can't be deleted, they are left over.
 pub(super) fn replacing(store: &Store, write: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
-    let outer = REPLACED.replace(Some(Replaced::default()));
+    let outer = REPLACED.replace(Some(Vec::new()));
     let written = write();
-    let Replaced { mut ids, spared } = REPLACED.replace(outer).unwrap_or_default();
+    let ids = REPLACED.replace(outer).unwrap_or_default();
     written?;
-    ids.retain(|id| !spared.windows(id.len()).any(|bytes| bytes == id));
     for ids in ids.chunks(BLOBS_AT_ONCE) {
         _ = store.change(|view| {
             ids.iter().for_each(|id| view.punch_dkey(blob_object(store.root), id));
@@ -76,9 +72,21 @@ pub(super) fn replacing(store: &Store, write: impl FnOnce() -> Outcome<()>) -> O
     Ok(())
 }
 
-/// Has the write that is under way keep the blobs of a stored value.
-pub(super) fn spare(value: &[u8]) {
-    REPLACED.with_borrow_mut(|replaced| replaced.iter_mut().for_each(|replaced| replaced.spared = value.into()));
+/// Whether the values of a datatype have blobs. An ID takes more room than a pointer.
+pub(super) fn are_in(file: &File, datatype: &Open) -> Outcome<bool> {
+    let stored = stored_type(file, datatype)?;
+    // SAFETY: HDF5 checks IDs.
+    Ok(unsafe { hdf5::H5Tget_size(stored.0) != hdf5::H5Tget_size(datatype.0) })
+}
+
+fn overwritten() -> Failure {
+    let text = "a value of variable length has been overwritten by another process during this read: read it again";
+    Failure::new(Kind::Connector, text)
+}
+
+/// Calls `work` if this thread converts.
+fn in_conversion<T>(work: impl FnOnce(&mut Gathered) -> T) -> Option<T> {
+    GATHERED.try_with(|gathered| gathered.try_borrow_mut().ok()?.as_mut().map(work)).ok().flatten()
 }
 
 #[unsafe(no_mangle)]
@@ -95,6 +103,9 @@ pub(super) unsafe extern "C" fn H5Tconvert(
     let Ok(outer) = GATHERED.try_with(|gathered| gathered.replace(Some(Gathered::default()))) else { return convert() };
     let status = convert();
     let mut gathered = GATHERED.replace(outer).unwrap_or_default();
+    if gathered.has_missed && !gathered.is_writing {
+        gathered.failure.get_or_insert_with(overwritten);
+    }
     if status >= 0 {
         gathered.store();
     }
@@ -128,7 +139,7 @@ pub unsafe extern "C" fn put(
             let gathered = gathered.as_mut().filter(|it| it.file.as_ref().is_none_or(|own| Arc::ptr_eq(own, &file)))?;
             let new = (u128::from(random_number()) << 64 | u128::from(random_number())).to_le_bytes();
             id.cast::<BlobId>().write(new);
-            gathered.file = Some(file);
+            (gathered.file, gathered.is_writing) = (Some(file), true);
             if size > 0 && gathered.failure.is_none() {
                 gathered.blobs.push((new, Value::Single(std::slice::from_raw_parts(buffer.cast(), size).into())));
                 gathered.bytes += size;
@@ -145,9 +156,10 @@ pub unsafe extern "C" fn put(
 pub unsafe extern "C" fn specific(file: Item, id: *mut c_void, call: *mut Call) -> Status {
     // SAFETY: the contract.
     unsafe {
-        let defer = |replaced: &RefCell<Option<Replaced>>| {
-            replaced.borrow_mut().as_mut().map(|it| it.ids.push(id.cast::<BlobId>().read()))
+        let defer = |replaced: &RefCell<Option<Vec<BlobId>>>| {
+            replaced.borrow_mut().as_mut().map(|ids| ids.push(id.cast::<BlobId>().read()))
         };
+        in_conversion(|gathered| gathered.is_writing |= (*call).operation == operation::BLOB_DELETE);
         if (*call).operation == operation::BLOB_DELETE
             && REPLACED.try_with(defer).is_ok_and(|deferred| deferred.is_some())
         {
@@ -171,13 +183,24 @@ pub unsafe extern "C" fn get(
     // SAFETY: the contract: an ID, and a buffer of this size.
     status(|| unsafe {
         let (file, id) = (handles::get(file)?.file, id.cast::<BlobId>().read());
-        let blob = file
-            .store
-            .latest()
-            .get_sized(blob_object(file.store.root), &id, BLOB, size)?
-            .filter(|blob| blob.len() == size);
-        let text = "a value of variable length has been overwritten by another process during this read: read it again";
-        buffer.copy_from_nonoverlapping(blob.ok_or_else(|| Failure::new(Kind::Connector, text))?.as_ptr().cast(), size);
+        let blob = file.store.latest().get_sized(blob_object(file.store.root), &id, BLOB, size);
+        let failure = match blob {
+            Ok(Some(blob)) if blob.len() == size => {
+                buffer.copy_from_nonoverlapping(blob.as_ptr().cast(), size);
+                return Ok(());
+            }
+            other => other.err(),
+        };
+        let is_deferred =
+            REPLACED.try_with(|replaced| replaced.borrow().is_some()) == Ok(true) && in_conversion(|_| ()).is_some();
+        if !is_deferred {
+            return Err(failure.unwrap_or_else(overwritten));
+        }
+        buffer.write_bytes(0, size);
+        in_conversion(|gathered| {
+            gathered.has_missed = true;
+            gathered.failure = gathered.failure.take().or(failure);
+        });
         Ok(())
     })
 }

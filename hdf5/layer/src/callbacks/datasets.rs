@@ -133,11 +133,13 @@ impl Transfer {
                     memory_type,
                     dxpl,
                 };
-                return blobs::replacing(store, || write.run(self.selection.0, self.memory.0, given.buffer));
+                return write.run(self.selection.0, self.memory.0, given.buffer);
             }
-            // Values of variable length are converted later if the write is asynchronous, and then delete their old blobs themselves.
-            let write = || self.pass_to(class().dataset_write, request);
-            if request.is_null() { blobs::replacing(store, write) } else { write() }
+            // In the background, values would be converted later, and their old blobs deleted before they are stored.
+            if request.is_null() || blobs::are_in(&self.handle.file, &self.datatype)? {
+                return blobs::replacing(store, || self.pass_to(class().dataset_write, null_mut()));
+            }
+            self.pass_to(class().dataset_write, request)
         }
     }
 }

@@ -83,29 +83,36 @@ impl MemberWrite<'_> {
         called(unsafe {
             hdf5::H5Dgather(memory, buffer, self.memory_type, values.len(), packed, null_mut(), null_mut())
         })?;
-        let fill =
-            store.latest().get(self.handle.object, METADATA, FILL_VALUE)?.unwrap_or_else(|| vec![0; stored_size]);
+        let fill = store.latest().get(self.handle.object, METADATA, FILL_VALUE)?;
+        // Elements would share the blobs of the fill value, and delete them when they are overwritten.
+        if fill.is_some() && blobs::are_in(&self.handle.file, self.datatype)? {
+            let text = "the dataset has a fill value with members of variable length: write whole elements";
+            return Err(Failure::new(Kind::Unsupported, text));
+        }
+        let fill = fill.unwrap_or_else(|| vec![0; stored_size]);
         if fill.len() != stored_size {
             return Err(format::damaged("fill value"));
         }
-        // The blobs of the fill value belong to all elements that were never written.
-        blobs::spare(&fill);
         let mut rest = values.as_slice();
         self.each_batch(selection, (BATCH_BYTES / stored_size).max(1), |batch| {
             let given = rest.split_off(..batch.count * memory_size).expect("the batches have the selection's elements");
             let (object, dkey) = (self.handle.object, format::chunk_key(&batch.chunk));
-            store.change(|view| {
-                let mut background = fill.repeat(batch.count);
-                view.get_extents(object, &dkey, CHUNK, &batch.extents, &mut background)?;
-                let mut converted = given.to_vec();
-                converted.resize(batch.count * memory_size.max(stored_size), 0);
-                let [values, background] = [&mut converted, &mut background].map(|buffer| buffer.as_mut_ptr().cast());
-                // SAFETY: both buffers hold so many values.
-                called(unsafe {
-                    blobs::H5Tconvert(self.memory_type, stored_type.0, batch.count, values, background, self.dxpl)
-                })?;
-                view.set_extents(object, &dkey, CHUNK, &batch.extents, &converted[..batch.count * stored_size])
-            })
+            let write = || {
+                store.change(|view| {
+                    let mut background = fill.repeat(batch.count);
+                    view.get_extents(object, &dkey, CHUNK, &batch.extents, &mut background)?;
+                    let mut converted = given.to_vec();
+                    converted.resize(batch.count * memory_size.max(stored_size), 0);
+                    let [values, background] =
+                        [&mut converted, &mut background].map(|buffer| buffer.as_mut_ptr().cast());
+                    // SAFETY: both buffers hold so many values.
+                    called(unsafe {
+                        blobs::H5Tconvert(self.memory_type, stored_type.0, batch.count, values, background, self.dxpl)
+                    })?;
+                    view.set_extents(object, &dkey, CHUNK, &batch.extents, &converted[..batch.count * stored_size])
+                })
+            };
+            blobs::replacing(store, write)
         })
     }
 
