@@ -35,7 +35,8 @@ mkdir local box
 "${checks[@]}" local
 HDF5_DAOS_BYPASS_DUNS=1 "${checks[@]}" nowhere "mode a" "objects compared" "workers open"
 dfuse box tank box
-env -u DAOS_POOL "${checks[@]}" box "mode a" "paths in use" "file modes" "workers open" "copies leave" "older entries" "refused truncation"
+env -u DAOS_POOL "${checks[@]}" box "mode a" "paths in use" "file modes" "workers open" "copies leave" "refused truncation"
+"${checks[@]}" box "older entries" "native bytes"
 python3 "$here/h5py_launcher.py"
 
 # Those of h5py's tests that the connector can't pass are in docs/hdf5.md.
