@@ -37,6 +37,19 @@ def data_transforms_are_refused(path):
         expect((x[0], values[0]), (1, 5))
 
 
+@daos_check
+def repeated_points_are_refused(path):
+    with h5py.File(path, "w") as f:
+        x = f.create_dataset("x", data=[9] * 6, chunks=(2,))
+        selection, memory, values = x.id.get_space(), h5py.h5s.create_simple((4,)), np.arange(4)
+        selection.select_elements(np.array([[5], [1], [5], [0]]))
+        refused(lambda: x.id.write(memory, selection, values), "repeated point")
+        expect(x[:].tolist(), [9] * 6)
+        selection.select_elements(np.array([[5], [1], [4], [0]]))
+        x.id.write(memory, selection, values)
+        expect(x[:].tolist(), [3, 1, 9, 9, 2, 0])
+
+
 @check
 def sparse_datasets_are_copied(path):
     """Of its 10^12 elements, a copy visits those of two chunks."""

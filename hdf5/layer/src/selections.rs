@@ -9,11 +9,11 @@ use std::ptr::null;
 
 /// Bytes of a dataset that are in memory at a time, not counting what has variable length.
 pub const BLOCK_BYTES: u64 = 16 << 20;
+const H5S_SEL_POINTS: i32 = 1;
+const H5S_SEL_HYPERSLABS: i32 = 2;
 
 /// Checks a selection, and gives a copy with its offset applied if it has one.
 pub fn checked(space: Id) -> Outcome<Option<Open>> {
-    const H5S_SEL_POINTS: i32 = 1;
-    const H5S_SEL_HYPERSLABS: i32 = 2;
     let (mut shifted, mut plain, mut end) = ([0; RANK_MAX], [0; RANK_MAX], [0; RANK_MAX]);
     // SAFETY: HDF5 checks IDs; the arrays have room for any rank.
     unsafe {
@@ -38,6 +38,27 @@ pub fn checked(space: Id) -> Outcome<Option<Open>> {
         called(hdf5::H5Sselect_adjust(copy.0, back.as_ptr()))?;
         Ok(Some(copy))
     }
+}
+
+/// Refuses a selection that has an element twice. The connector would fail at its chunk, after it has written others.
+pub fn refuse_repeated_points(selection: Id) -> Outcome<()> {
+    // SAFETY: HDF5 checks IDs.
+    if unsafe { hdf5::H5Sget_select_type(selection) } != H5S_SEL_POINTS {
+        return Ok(());
+    }
+    let mut sequences = Vec::new();
+    each_sequence(selection, |sequence| {
+        sequences.push(sequence);
+        Ok(())
+    })?;
+    sequences.sort_unstable_by_key(|sequence| sequence.start);
+    if sequences.windows(2).any(|pair| pair[1].start < pair[0].end) {
+        return Err(Failure::new(
+            Kind::Unsupported,
+            "the DAOS connector takes no selection with a repeated point: select each once",
+        ));
+    }
+    Ok(())
 }
 
 /// The number of selected elements.

@@ -81,6 +81,7 @@ impl Transfer {
             H5S_BLOCK => selections::block_for(selection.0)?,
             space => plain(space)?,
         };
+        selections::refuse_repeated_points(selection.0)?;
         let count = selections::count(selection.0)?;
         if count != selections::count(memory.0)? {
             return Err(Failure::new(

@@ -123,7 +123,6 @@ impl MemberWrite<'_> {
             while !sequence.is_empty() {
                 let (chunk, within) = self.locate(sequence.start)?;
                 let is_full = batch.count == count_max || batch.extents.len() == BATCH_EXTENTS;
-                // DAOS takes no extents that overlap, as those of a repeated point would.
                 let goes_back = batch.extents.last().is_some_and(|last| within.start < last.end);
                 if batch.count > 0 && (is_full || goes_back || chunk != batch.chunk) {
                     work(&std::mem::take(&mut batch))?;
