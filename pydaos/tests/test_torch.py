@@ -1,6 +1,10 @@
 """Data sets and checkpoints; with PyTorch where it is installed."""
 
+import io
 import os
+import tempfile
+from functools import partial
+from pathlib import Path
 
 import fsspec
 import numpy
@@ -70,3 +74,26 @@ def test_with_pytorch(pool, posix, samples, method):
         with checkpoint.writer("state.pt") as stream:
             torch.save({"ones": torch.ones(100_000)}, stream)
         assert torch.load(checkpoint.reader("state.pt"), weights_only=True)["ones"].sum() == 100_000
+
+
+@pytest.mark.parametrize(
+    "make",
+    [io.BytesIO, tempfile.NamedTemporaryFile, tempfile.SpooledTemporaryFile, partial(tempfile.TemporaryFile, "a+b")],
+)
+def test_reader_with_a_used_stream(pool, posix, name, make):
+    """Aim: the stream holds the checkpoint alone, whatever it held and wherever it stood."""
+    with Checkpoint(pool, posix) as checkpoint, make() as stream, open(os.devnull, "wb") as sink:
+        for content in (b"a long checkpoint", b"short", b""):
+            with checkpoint.writer(name) as writer:
+                writer.write(content)
+            assert checkpoint.reader(name, stream).read() == content
+        assert checkpoint.reader(name, sink) is sink
+
+
+def test_path_objects(pool, posix, samples, name):
+    for kind in (Dataset, IterableDataset):
+        assert kind(pool, posix, Path(samples)).objects == kind(pool, posix, samples).objects
+    with Checkpoint(pool, posix, Path("/", name)) as checkpoint:
+        with checkpoint.writer(Path("run/first")) as stream:
+            stream.write(b"state")
+        assert checkpoint.reader(Path("run/first")).read() == b"state"

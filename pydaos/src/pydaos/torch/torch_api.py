@@ -50,7 +50,7 @@ class _Samples:
     _progress = 0
 
     def _scan(self, pool, cont, path, transform_fn, workers, dir_cache_size):
-        path = os.sep if path is None else path
+        path = os.sep if path is None else os.fsdecode(path)
         if not path.startswith(os.sep):
             raise ValueError(f"a path from the root of the container is needed, not {path!r}")
         if workers < 1:
@@ -188,6 +188,17 @@ class IterableDataset(_Samples, TorchIterableDataset):
             yield from self._read(share[start : start + self._batch_size])
 
 
+def _empty(stream):
+    stream.seek(0)
+    try:
+        stream.truncate()
+    except (AttributeError, io.UnsupportedOperation):
+        pass  # its size is fixed, as that of an mmap
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # a device
+            raise
+
+
 class WriteBuffer(Writer):
     """The stream that Checkpoint.writer() gives. The whole content is stored when close() returns."""
 
@@ -221,20 +232,19 @@ class Checkpoint:
         self._piece = transfer_chunk_size or DEFAULT_CHUNK_SIZE
 
     def reader(self, file, stream=None):
-        """The content as a BytesIO, or written to a stream of the caller's, which is at its start then."""
+        """The content as a BytesIO, or in place of what a stream of the caller's held. The stream is at its start."""
         stream = io.BytesIO() if stream is None else stream
         path = self._path(file)
         with self._dfs.open(path) as source:
+            _empty(stream)
             piece = memoryview(bytearray(min(self._piece, max(1, source.size()))))
             while count := source.readinto(piece):
                 stream.write(piece[:count])
-        if isinstance(stream, (io.BytesIO, io.BufferedRandom)):
-            stream.truncate()  # the rest of a longer checkpoint that it held
         stream.seek(0)
         return stream
 
     def writer(self, file, ensure_path=True):
-        """A stream that writes a checkpoint; ensure_path: makes the directories above it."""
+        """A stream that writes a checkpoint in place, as open() does; ensure_path: makes the directories above it."""
         path = self._path(file)
         if ensure_path:
             self._dfs.makedirs(os.path.dirname(path))
