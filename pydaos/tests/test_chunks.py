@@ -316,6 +316,14 @@ def test_in_its_container(opener, cont, name):
         opener(2)
 
 
+def test_replicas_without_redundancy_factor(pool, python_container, name):
+    """Aim: a warning, also where the cache exists and the class is not used."""
+    settings = Settings(pool, python_container, 1, name)
+    Cache(settings).close()
+    with pytest.warns(RuntimeWarning, match="rd_fac:1"):
+        Cache(dataclasses.replace(settings, object_class="RP_2GX")).close()
+
+
 def test_mistakes(opener, posix):
     for wrong in ({"quota_gb": 0}, {"quota_gb": "1"}, {"threads": 0}, {"lookup_timeout_s": float("nan")}, {"name": ""}):
         with pytest.raises(ValueError, match=next(iter(wrong))):

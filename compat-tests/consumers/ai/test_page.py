@@ -18,7 +18,7 @@ def test_page(tmp_path, monkeypatch):
     # The last command runs until it is stopped.
     script, _, server = text.strip().rpartition("\n")
     (tmp_path / "page.sh").write_text(f"{script}\nprintf '%s\\0' {server} >server\n")
-    options = shlex.split("--pool tank --cont box --size 512M --data-size 0")
+    options = shlex.split("--engines 3 --targets 1 --pool tank --cont box --size 512M --data-size 0")
     with dev_system(tmp_path / "system", *options) as system:
         for name, value in system.environment.items():
             monkeypatch.setenv(name, value)

@@ -23,7 +23,7 @@ from .structs import IOV, Anchor, ContRoots, DaosHandle, DaosObjId, DaosProperty
 
 _CONNECT_READ_ONLY = 1  # DAOS_PC_RO: the container's rights alone decide what may be written
 _OPEN_RO, _OPEN_RW, _OPEN_EXCLUSIVE = 1, 2, 4  # DAOS_COO_
-_PROP_LAYOUT_TYPE, _PROP_ROOTS, _LAYOUT_PYTHON = 0x1002, 0x1011, 3
+_PROP_LAYOUT_TYPE, _PROP_REDUN_FAC, _PROP_ROOTS, _LAYOUT_PYTHON = 0x1002, 0x1007, 0x1011, 3
 _TYPE_SHIFT, _TYPE_DICTIONARY, _TYPE_ARRAY = 56, 8, 11  # DAOS_OT_KV_HASHED, DAOS_OT_ARRAY
 _DICTIONARY, _ARRAY = 0, 1
 #: Not upstream's: format 1 of `chunks.records`. Its object is of type DAOS_OT_MULTI_HASHED.
@@ -66,6 +66,16 @@ class _Opened:
 
     def __reduce__(self):
         refuse(self, "send the DCont")
+
+    def redundancy_factor(self) -> int:
+        """The container's rd_fac."""
+        props = daos.daos_prop_alloc(0)
+        try:
+            check(daos.daos_cont_query(self.coh, None, props, None), f"failed to query container {self.cont}")
+            factor = daos.daos_prop_entry_get(props, _PROP_REDUN_FAC)
+            return DaosPropertyEntry.from_address(factor).dpe_val if factor else 0
+        finally:
+            daos.daos_prop_free(props)
 
     def _find_root(self):
         props = daos.daos_prop_alloc(0)

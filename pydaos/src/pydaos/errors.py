@@ -20,6 +20,8 @@ class Der(enum.IntEnum):
     KEY2BIG = 2012
     REC2BIG = 2013
     TX_RESTART = 2025
+    DATA_LOSS = 2026
+    RF = 2031
 
 
 class DaosErrorCode:

@@ -4,6 +4,8 @@ A call returns at once with a future, which has an outcome for each key by the d
 a miss, and goes to `on_error`. Once the future is done, nothing reads or writes the caller's buffers.
 
 Lookups and reservations run on one lane, and transfers on others, so that a lookup does not wait behind a copy.
+Requests to a dead rank would fill any window, so those of a window that has stalled stop counting against it.
+
 Cost for a chunk: a lookup is one request, a load one, a store one and its share of a reservation. The first use of a
 chunk in each turn of the queue adds a small write, in the background.
 """
@@ -20,13 +22,14 @@ import os
 import threading
 import time
 import weakref
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from ..errors import Der, PyDError
 from ..memory import Memory
-from .lane import Lane
+from .lane import STAGING_BYTES_MAX, Lane
 from .quota import Chunk, Head, Quota, together
 from .records import (
     AKEY_INSERT,
@@ -49,6 +52,8 @@ T = TypeVar("T")
 REQUESTS_DEPTH = 256
 #: Transfers of one lane that are in flight at once: so many bytes, but two chunks of any size.
 WINDOW_BYTES = 16 << 20
+#: A window has stalled when none of its requests has ended for this share of the timeout.
+STALL_SHARE = 1 / 20
 #: Uses are recorded this often, and forgotten beyond so many in between.
 UPKEEP_INTERVAL_S = 1.0
 TOUCHED_MAX = 65536
@@ -89,24 +94,35 @@ class _Window:
 
     def __init__(self, lane: Lane) -> None:
         self.lane = lane
-        self._sizes: list[int] = []
+        self._sizes: dict[object, int] = {}
         self._turn = asyncio.Lock()
         self._released = asyncio.Event()
 
-    async def run(self, size: int, transfer: Callable[[], Awaitable[T]]) -> T:
+    async def run(self, size: int, stall_s: float, transfer: Callable[[], Awaitable[T]]) -> T:
         async with self._turn:
             while not self._admits(size):
                 self._released.clear()
-                await self._released.wait()
-            self._sizes.append(size)
+                timer = asyncio.get_running_loop().call_later(stall_s, self._pass_stalled)
+                try:
+                    await self._released.wait()
+                finally:
+                    timer.cancel()
+            self._sizes[transfer] = size
         try:
             return await transfer()
         finally:
-            self._sizes.remove(size)
+            self._sizes.pop(transfer, None)
             self._released.set()
 
+    def _pass_stalled(self) -> None:
+        # Beyond that, transfers had better wait for a slow engine than fail for lack of staging buffers.
+        if self.lane.lent_bytes < STAGING_BYTES_MAX // 2:
+            self._sizes.clear()
+        self._released.set()
+
     def _admits(self, size: int) -> bool:
-        return len(self._sizes) < 2 or (len(self._sizes) < REQUESTS_DEPTH and sum(self._sizes) + size <= WINDOW_BYTES)
+        sizes = self._sizes.values()
+        return len(sizes) < 2 or (len(sizes) < REQUESTS_DEPTH and sum(sizes) + size <= WINDOW_BYTES)
 
     @staticmethod
     async def on(lane: Lane) -> _Window:
@@ -169,7 +185,23 @@ class ChunkCache:
             del self._object
 
     def _open(self) -> Object:
-        return Object(self.settings.pool, self.settings.container, self.settings.name, self.settings.object_class)
+        try:
+            return Object(self.settings.pool, self.settings.container, self.settings.name, self.settings.object_class)
+        except PyDError as error:
+            self._add_remedy(error)
+            raise
+
+    def _add_remedy(self, error: Exception) -> None:
+        """For the loss of more ranks than the container tolerates. One error may be reported for many chunks."""
+        if not isinstance(error, PyDError) or not _is_loss(error):
+            return
+        names = f"{self.settings.pool} {self.settings.container}"
+        # It replaces the message of libdaos, whose remedies are for data that is worth keeping.
+        error.message = (
+            f"cache {self.settings.name} has lost more ranks than its container's rd_fac allows: {error.error}; "
+            f"stop its servers, run `daos container destroy {names} --force`, which destroys all that it holds, "
+            "and create it again, with `--properties rd_fac:1` or more to survive an exclusion"
+        )
 
     def _records(self, lane: Lane) -> Records:
         if (cache := getattr(self, "_object", None)) is None:
@@ -191,23 +223,38 @@ class ChunkCache:
     async def _each(self, work: Callable[[Any], Awaitable[T]], items: Sequence, deadline: float, miss: T) -> list[T]:
         """The result of `work` for each item, or `miss`. None of the work runs any more when this returns."""
         results = [miss] * len(items)
-        queue = enumerate(items)
+        queue = deque(enumerate(items))
+        is_lost = False
 
         async def serve() -> None:
-            for index, item in queue:
+            nonlocal is_lost
+            while queue:
+                index, item = queue.popleft()
                 try:
                     results[index] = await work(item)
                 except (PyDError, OSError, ValueError) as error:
+                    is_lost = is_lost or _is_loss(error)
                     self._report(error)
 
-        tasks = [asyncio.ensure_future(serve()) for _ in range(min(len(items), REQUESTS_DEPTH))]
-        if not tasks:
+        def start() -> list[asyncio.Future[None]]:
+            return [asyncio.ensure_future(serve()) for _ in range(min(len(queue), REQUESTS_DEPTH))]
+
+        if not (tasks := start()):
             return results
+        stall_s = (deadline - time.monotonic()) * STALL_SHARE
+        waiting = len(items) - len(tasks)
+        while waiting and time.monotonic() + stall_s < deadline:
+            await asyncio.wait(tasks, timeout=stall_s)
+            added = start() if len(queue) == waiting else []
+            tasks += added
+            waiting = len(queue) - len(added)
         done, late = await asyncio.wait(tasks, timeout=deadline - time.monotonic())
         if late:
             for task in late:
                 task.cancel()
             await asyncio.wait(late)
+        # A loss explains why replies are missing, and its remedy must stay the last error.
+        if late and not is_lost:
             remedy = "see `dmg system query`, or raise the timeout"
             self._report(TimeoutError(errno.ETIMEDOUT, f"{self._title}: no reply by the deadline; {remedy}"))
         for task in done:
@@ -222,10 +269,11 @@ class ChunkCache:
         miss: T,
     ) -> list[T]:
         """Deals the items out to the lanes. Each keeps the deadline itself, so none copies after this has returned."""
+        stall_s = self.settings.transfer_timeout_s * STALL_SHARE
 
         def start(window: _Window, share: Sequence[tuple[bytes, Memory]]) -> Awaitable[list[T]]:
             def one(item: tuple[bytes, Memory]) -> Awaitable[T]:
-                return window.run(item[1].size, lambda: work(window.lane, *item))
+                return window.run(item[1].size, stall_s, lambda: work(window.lane, *item))
 
             return asyncio.wrap_future(window.lane.submit(self._each(one, share, deadline, miss)))
 
@@ -314,6 +362,7 @@ class ChunkCache:
             await asyncio.sleep(UPKEEP_INTERVAL_S)
 
     def _report(self, error: Exception) -> None:
+        self._add_remedy(error)
         # Its frames hold staging buffers.
         self._on_error(error.with_traceback(None))
         is_evicted = isinstance(error, PyDError) and error.error.err == -Der.NO_HDL
@@ -331,6 +380,10 @@ class ChunkCache:
             # Operations on the old handle are still failing.
             time.sleep(UPKEEP_INTERVAL_S)
             self._reconnecting.release()
+
+
+def _is_loss(error: Exception) -> bool:
+    return isinstance(error, PyDError) and error.error.err in (-Der.RF, -Der.DATA_LOSS)
 
 
 def _pair(keys: Sequence[bytes], memories: list[Memory]) -> list[tuple[bytes, Memory]]:

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import ctypes
 import struct
+import warnings
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -78,6 +79,10 @@ class Object:
         self._container = DCont(pool, cont)
         self.coh: int = self._container._opened.coh
         self.title = f"cache {name} in {pool}/{cont}"
+        if ("RP_" in oclass or "EC_" in oclass) and self._container._opened.redundancy_factor() == 0:
+            cause = f"object_class {oclass} does not survive the exclusion of a rank, since the container has rd_fac 0"
+            remedy = "create the container with `--properties rd_fac:1`"
+            warnings.warn(f"{self.title}: {cause}; {remedy}", RuntimeWarning, stacklevel=1)
         if name not in self._container:
             try:
                 with self._container._creating(name, CHUNK_CACHE, oclass):
