@@ -81,11 +81,6 @@ python_checks() { # python_checks FOLDER [LAUNCHER...]
     "${@:2}" "$hdf5/python/bin/python" "$here/vol_h5py.py" "$1" ${VOL_WORDS:-} || failed=$((failed + 1))
 }
 
-at_least() { # at_least COUNT PROGRAM: so many of its API tests pass
-    "$2" 2>&1 | awk -F/ -v least="$1" '{ print } / API tests passed/ { passed = $1 } END { exit passed + 0 < least }'
-}
-export -f at_least
-
 two() { # two COMMAND...: on two ranks
     "$mpich/bin/mpiexec" -n 2 "$@"
 }
@@ -115,8 +110,10 @@ else
     export HDF5_PLUGIN_PATH=$connector HDF5_VOL_CONNECTOR=daos HDF5_DAOS_BYPASS_DUNS=1
     # As the connector's own build runs them: no chunking behind a test's back.
     export HDF5_DAOS_CHUNK_TARGET_SIZE=1073741824
-    # The others need what connector 1.2.0 lacks: mostly external links, iteration in decreasing order, and multi-dataset I/O.
-    program "HDF5 API tests, at least 879" bash -c 'at_least 879 "$0"' "$hdf5/bin/h5_api_test"
+    program "HDF5 API tests" python3 "$here/hdf5_api.py" "$here/hdf5_api_connector.txt" "$hdf5/bin/h5_api_test"
+    layer=(env -u HDF5_PLUGIN_PATH daos_hdf5 --connector "$connector")
+    program "HDF5 API tests, daos_hdf5" python3 "$here/hdf5_api.py" "$here/hdf5_api_layer.txt" "${layer[@]}" "$hdf5/bin/h5_api_test"
+    program "HDF5 parallel API tests, daos_hdf5, 2 ranks" "${layer[@]}" "$mpich/bin/mpiexec" -n 2 "$hdf5/bin/h5_api_test_parallel"
     program "HDF5 parallel API tests, 2 ranks" bash -c 'two "$@"' - "$hdf5/bin/h5_api_test_parallel"
     found=0
     for test in "$connector"/h5vl_test "$connector"/h5_test_* "$connector"/h5daos_test_*; do
