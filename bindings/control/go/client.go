@@ -7,6 +7,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -27,11 +28,13 @@ type Client struct {
 	hosts []string
 	// Nil with AllowInsecure.
 	own *certificates
+	// By the path of the method.
+	slots map[string]*slots
 }
 
 // NewClient checks the host list and the certificates. It connects to nobody yet.
 func NewClient(config Config) (*Client, error) {
-	client := &Client{config: config.withDefaults()}
+	client := &Client{config: config.withDefaults(), slots: map[string]*slots{}}
 	var err error
 	if client.hosts, err = config.Hosts(); err != nil {
 		return nil, err
@@ -56,6 +59,11 @@ func (c *Client) run(ctx context.Context, s *search, request fields, result any)
 	if s.request, err = encode(s.method.request, request); err != nil {
 		return err
 	}
+	slots := c.slotsOf(s.method)
+	if s.connection, err = slots.acquire(ctx); err != nil {
+		return s.ended(err, fmt.Sprintf("behind %d such requests of this client", requestsMax))
+	}
+	defer func() { slots.release(s.connection) }()
 	s.hosts, s.own = c.current()
 	if err := s.run(ctx); err != nil {
 		return err
@@ -78,6 +86,15 @@ func (c *Client) run(ctx context.Context, s *search, request fields, result any)
 		return nil
 	}
 	return decode(s.method.reply, s.reply, result)
+}
+
+func (c *Client) slotsOf(method method) *slots {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.slots[method.path] == nil {
+		c.slots[method.path] = newSlots()
+	}
+	return c.slots[method.path]
 }
 
 // current is the hosts, and the certificates as their files are now.

@@ -24,8 +24,11 @@ import (
 )
 
 const (
-	// How long a host has for a handshake, and for the answer to a ping.
-	probeTimeout = 3 * time.Second
+	// How long a host has for a handshake, and for the answer to a ping: at first, and at most.
+	probeTimeout    = 3 * time.Second
+	probeTimeoutMax = 20 * time.Second
+	// A probe that fails after this part of its time has timed out. The server's timer may end a ping just before ours does.
+	silentFraction = 0.9
 	// After each such time without a result, twice as many hosts are probed at once.
 	hedge     = 250 * time.Millisecond
 	probesMax = 64
@@ -64,8 +67,8 @@ type connection struct {
 	channel *grpc.ClientConn
 }
 
-func connect(ctx context.Context, host string, own *certificates) (*connection, *Error) {
-	socket, failed := dial(ctx, host, own)
+func connect(ctx context.Context, host string, own *certificates, timeout time.Duration) (*connection, *Error) {
+	socket, failed := dial(ctx, host, own, timeout)
 	if failed != nil {
 		return nil, failed
 	}
@@ -84,7 +87,7 @@ func connect(ctx context.Context, host string, own *certificates) (*connection, 
 		return nil, failure(DerUnreach, "cannot connect to %s: %v", host, err)
 	}
 	c := &connection{host: host, socket: socket, channel: channel}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if _, refused := c.send(ctx, "/ctl.CtlSvc/Ping", nil); refused != nil {
 		c.close()
@@ -100,8 +103,8 @@ func connect(ctx context.Context, host string, own *certificates) (*connection, 
 	return c, nil
 }
 
-func dial(ctx context.Context, host string, own *certificates) (net.Conn, *Error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+func dial(ctx context.Context, host string, own *certificates, timeout time.Duration) (net.Conn, *Error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	plain, err := (&net.Dialer{}).DialContext(ctx, "tcp", host)
 	if err != nil {
@@ -179,20 +182,31 @@ func (c *connection) refusal(answer *status.Status, trailer metadata.MD) *refusa
 // probes are one pass over hosts, each probed once: one at a time, and more while those keep silent.
 type probes struct {
 	own            *certificates
+	timeout        time.Duration
 	waiting        []string
 	started        map[string]bool
 	running, width int
 	finished       chan probe
+	adopted        *connection
 }
 
-// probe has one of the two.
+// probe has a connection or an error.
 type probe struct {
+	host string
+	// It has timed out: the host may be slow rather than dead.
+	isSilent   bool
 	connection *connection
 	err        *Error
 }
 
-func newProbes(hosts []string, own *certificates) *probes {
-	return &probes{own: own, waiting: hosts, started: map[string]bool{}, width: 1, finished: make(chan probe)}
+func newProbes(hosts []string, own *certificates, timeout time.Duration) *probes {
+	return &probes{own: own, timeout: timeout, waiting: hosts, started: map[string]bool{}, width: 1, finished: make(chan probe)}
+}
+
+// adopt takes a connection that has just had a reply for the first probe.
+func (p *probes) adopt(connection *connection) {
+	p.started[connection.host] = true
+	p.adopted = connection
 }
 
 func (p *probes) prefer(hosts []string) {
@@ -201,6 +215,10 @@ func (p *probes) prefer(hosts []string) {
 
 // next is the next probe to end; false when all have, or ctx has. The caller closes its connection, and ends the others by ctx.
 func (p *probes) next(ctx context.Context) (probe, bool) {
+	if first := p.adopted; first != nil {
+		p.adopted = nil
+		return probe{host: first.host, connection: first}, true
+	}
 	ticker := time.NewTicker(hedge)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -229,9 +247,11 @@ func (p *probes) next(ctx context.Context) (probe, bool) {
 }
 
 func (p *probes) run(ctx context.Context, host string) {
-	connection, err := connect(ctx, host, p.own)
+	began := time.Now()
+	connection, err := connect(ctx, host, p.own, p.timeout)
+	isSilent := err != nil && time.Since(began).Seconds() >= silentFraction*p.timeout.Seconds()
 	select {
-	case p.finished <- probe{connection, err}:
+	case p.finished <- probe{host, isSilent, connection, err}:
 	case <-ctx.Done():
 		if connection != nil {
 			connection.close()

@@ -20,6 +20,8 @@ import (
 // Space, rebuild, and the enabled, disabled and dead ranks.
 const queryMask uint64 = 0x1f
 
+const hyphenated = `[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`
+
 var (
 	listPools  = method{path: "/mgmt.MgmtSvc/ListPools", request: "mgmt.ListPoolsReq", reply: "mgmt.ListPoolsResp"}
 	poolQuery  = method{path: "/mgmt.MgmtSvc/PoolQuery", request: "mgmt.PoolQueryReq", reply: "mgmt.PoolQueryResp"}
@@ -27,7 +29,8 @@ var (
 		waitsForUndo: true}
 	poolDestroy = method{path: "/mgmt.MgmtSvc/PoolDestroy", request: "mgmt.PoolDestroyReq", reply: "mgmt.PoolDestroyResp", changes: true}
 
-	uuidPattern = regexp.MustCompile(`^([[:xdigit:]]{32}|[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12})$`)
+	// The forms that the server takes for a UUID rather than for a label, in lower case.
+	uuidPattern = regexp.MustCompile(`^([0-9a-f]{32}|(urn:uuid:)?` + hyphenated + `|\{` + hyphenated + `\})$`)
 )
 
 // PoolSpec describes a pool to create. It needs a label, and either TotalBytes or TierBytes.
@@ -271,10 +274,11 @@ func (s *PoolSpec) completeOwners() error {
 
 // asUUID is the usual form of a UUID; empty for a label.
 func asUUID(text string) string {
+	text = strings.ToLower(text)
 	if !uuidPattern.MatchString(text) {
 		return ""
 	}
-	digits := strings.ToLower(strings.ReplaceAll(text, "-", ""))
+	digits := strings.NewReplacer("urn:uuid:", "", "{", "", "}", "", "-", "").Replace(text)
 	return strings.Join([]string{digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:]}, "-")
 }
 

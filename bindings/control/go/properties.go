@@ -20,10 +20,11 @@ var (
 type Properties map[string]string
 
 type property struct {
-	name    string
-	number  uint32
-	choices []choice
-	isText  bool
+	name       string
+	number     uint32
+	choices    []choice
+	isText     bool
+	isReadOnly bool
 }
 
 type choice struct {
@@ -83,6 +84,9 @@ func (p Properties) encode() ([]fields, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := it.check(text); err != nil {
+			return nil, err
+		}
 		if it.isText {
 			encoded = append(encoded, fields{"number": it.number, "strval": text})
 			continue
@@ -94,6 +98,19 @@ func (p Properties) encode() ([]fields, error) {
 		encoded = append(encoded, fields{"number": it.number, "numval": value})
 	}
 	return encoded, nil
+}
+
+// check refuses what the server would accept, but ignore or misread.
+func (p property) check(text string) error {
+	switch {
+	case p.name == "owner" || p.name == "group":
+		return failure(DerInval, "pool property %s is read-only; choose it with User and Group of PoolSpec", p.name)
+	case p.isReadOnly:
+		return failure(DerInval, "pool property %s is read-only; leave it out", p.name)
+	case p.name == "label" && asUUID(text) != "":
+		return failure(DerInval, "label %q has the form of a UUID, so it would not name its pool; choose another", text)
+	}
+	return nil
 }
 
 func (p property) parse(text string) (uint64, error) {

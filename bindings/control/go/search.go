@@ -3,7 +3,8 @@
 // The search for the leader: sends one request to one host after another until one carries it out.
 //
 // A round asks the last leader first, then the host list, and follows redirects. While replicas answer but none leads, rounds are
-// repeated. A request whose reply is lost is sent again, so callers pass only requests that are safe to repeat.
+// repeated. So they are while a host that may lead is silent, with more time for each probe: a timeout is no proof that it is dead.
+// A request whose reply is lost is sent again, so callers pass only requests that are safe to repeat.
 
 package control
 
@@ -56,13 +57,16 @@ type search struct {
 	// Who has replied, and what.
 	host  string
 	reply []byte
+	// Before the run, one to try first. Afterwards, that of the reply, which the caller closes. May be nil.
+	connection *connection
 	// Attempts so far, and whether the reply to one was lost.
 	attempts    int
 	wasCutOff   bool
 	electionEnd time.Time
-	// Of the current round. Without a reason to wait, it is the last.
-	failures     []*Error
-	reasonToWait Code
+	// Of the current round. Without a reason to wait or a silent host, it is the last.
+	leaders, silent []string
+	failures        []*Error
+	reasonToWait    Code
 }
 
 func (s *search) run(ctx context.Context) error {
@@ -76,10 +80,11 @@ func (s *search) run(ctx context.Context) error {
 }
 
 func (s *search) rounds(ctx context.Context) *Error {
+	timeout := probeTimeout
 	for {
 		earlier := s.failures
-		s.failures, s.reasonToWait = nil, 0
-		if err := s.round(ctx); err != nil || s.host != "" {
+		s.leaders, s.silent, s.failures, s.reasonToWait = nil, nil, nil, 0
+		if err := s.round(ctx, newProbes(s.hosts, s.own, timeout)); err != nil || s.host != "" {
 			return err
 		}
 		if len(s.failures) == 0 {
@@ -88,10 +93,19 @@ func (s *search) rounds(ctx context.Context) *Error {
 		// Sockets may notice the deadline before the context does.
 		if deadline, _ := ctx.Deadline(); ctx.Err() != nil || !time.Now().Before(deadline) {
 			<-ctx.Done()
-			return s.ended(ctx.Err())
+			return s.ended(ctx.Err(), orDefault(s.reasons(), "no host has answered"))
 		}
-		if s.reasonToWait == 0 || time.Now().After(s.electionEnd) {
+		switch {
+		case s.awaitsSlowHost():
+			if timeout *= 2; timeout > probeTimeoutMax {
+				timeout = probeTimeoutMax
+			}
+			s.electionEnd = time.Now().Add(electionTimeout)
+		case s.reasonToWait == 0 && len(s.silent) == 0 || time.Now().After(s.electionEnd):
 			return s.giveUp()
+		default:
+			// A round lasts as long as its slowest probe, and the end of an election should be noticed soon.
+			timeout = probeTimeout
 		}
 		select {
 		case <-time.After(roundPause):
@@ -100,14 +114,34 @@ func (s *search) rounds(ctx context.Context) *Error {
 	}
 }
 
+// awaitsSlowHost says whether the leader that a replica has named is silent, or some host is and no other has answered.
+func (s *search) awaitsSlowHost() bool {
+	for _, leader := range s.leaders {
+		if contains(s.silent, leader) {
+			return true
+		}
+	}
+	for _, err := range s.failures {
+		if err.Code != DerUnreach {
+			return false
+		}
+	}
+	return len(s.silent) > 0
+}
+
 // round returns only an error that is final.
-func (s *search) round(ctx context.Context) *Error {
+func (s *search) round(ctx context.Context, probes *probes) *Error {
 	ctx, endProbes := context.WithCancel(ctx)
 	defer endProbes()
-	probes := newProbes(s.hosts, s.own)
-	var leaders []string
+	if s.connection != nil {
+		probes.adopt(s.connection)
+		s.connection = nil
+	}
 	retired := map[string]*Error{}
 	for found, ok := probes.next(ctx); ok; found, ok = probes.next(ctx) {
+		if found.isSilent {
+			s.silent = append(s.silent, found.host)
+		}
 		if found.err != nil {
 			s.failures = append(s.failures, found.err)
 			continue
@@ -120,7 +154,7 @@ func (s *search) round(ctx context.Context) *Error {
 		switch {
 		case refused.isRedirect:
 			s.reasonToWait = DerNotleader
-			leaders = distinct(leaders, []string{refused.leader})
+			s.leaders = distinct(s.leaders, []string{refused.leader})
 			named := distinct([]string{refused.leader}, refused.replicas)
 			s.hosts = distinct(s.hosts, named)
 			probes.prefer(named)
@@ -135,7 +169,7 @@ func (s *search) round(ctx context.Context) *Error {
 		default:
 			return refused.err
 		}
-		for _, leader := range leaders {
+		for _, leader := range s.leaders {
 			if err := retired[leader]; err != nil {
 				return err
 			}
@@ -145,7 +179,6 @@ func (s *search) round(ctx context.Context) *Error {
 }
 
 func (s *search) attempt(ctx context.Context, connection *connection) *refusal {
-	defer connection.close()
 	if s.method.attemptTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.method.attemptTimeout)
@@ -155,7 +188,9 @@ func (s *search) attempt(ctx context.Context, connection *connection) *refusal {
 	s.attempts++
 	reply, refused := connection.send(ctx, s.method.path, s.request)
 	if refused == nil {
-		s.host, s.reply = connection.host, reply
+		s.host, s.reply, s.connection = connection.host, reply, connection
+	} else {
+		connection.close()
 	}
 	// A leader may fail after long work, and only then does the election begin.
 	if !s.method.anyHost {
@@ -164,10 +199,9 @@ func (s *search) attempt(ctx context.Context, connection *connection) *refusal {
 	return refused
 }
 
-func (s *search) ended(cause error) *Error {
+func (s *search) ended(cause error, reasons string) *Error {
 	err := failure(DerCanceled, "%s: canceled", s.method.path)
 	if errors.Is(cause, context.DeadlineExceeded) {
-		reasons := orDefault(s.reasons(), "no host has answered")
 		err = failure(DerTimedout, "%s: timed out (%s); check the servers, or allow more time", s.method.path, reasons)
 	}
 	err.cause = cause

@@ -5,6 +5,7 @@ import datetime
 import json
 import os
 import tempfile
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -91,12 +92,15 @@ Answer = Callable[[str, bytes, grpc.ServicerContext], bytes]
 
 
 @contextlib.contextmanager
-def mock_server(answer: Answer, transport: dict[str, Any] | None = None) -> Iterator[str]:
-    """The address of a server that answers pings by itself. A refusal that `answer` raises is passed on."""
+def mock_server(answer: Answer, transport: dict[str, Any] | None = None, ping_s: float = 0) -> Iterator[str]:
+    """The address of a server that answers pings by itself, after `ping_s`. A refusal that `answer` raises is passed on."""
 
     def serve(method: str, request: bytes, context: grpc.ServicerContext) -> bytes:
+        if method.endswith("/Ping"):
+            time.sleep(ping_s)
+            return b""
         try:
-            return b"" if method.endswith("/Ping") else answer(method, request, context)
+            return answer(method, request, context)
         except grpc.RpcError as refusal:
             context.set_trailing_metadata(refusal.trailing_metadata())
             context.abort(refusal.code(), refusal.details())
@@ -106,7 +110,7 @@ def mock_server(answer: Answer, transport: dict[str, Any] | None = None) -> Iter
         def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
             return grpc.unary_unary_rpc_method_handler(lambda request, context: serve(details.method, request, context))
 
-    server = grpc.server(ThreadPoolExecutor(4), [Handler()], options=[("grpc.so_reuseport", 0)])
+    server = grpc.server(ThreadPoolExecutor(64), [Handler()], options=[("grpc.so_reuseport", 0)])
     if transport:
         pair = (transport["key"].read_bytes(), transport["cert"].read_bytes())
         port = server.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials([pair]))

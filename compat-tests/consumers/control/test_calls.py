@@ -52,7 +52,7 @@ def test_pool(client: Client) -> None:
     assert client("get_pool_properties", pool="tank", names=["reclaim"]) == {"reclaim": "disabled"}
     for properties in [{"colour": "red"}, {"reclaim": "1"}, {"space_rb": "7%"}, {"space_rb": "101"}]:
         client.fails(Code.INVAL, next(iter(properties)), "set_pool_properties", pool="tank", properties=properties)
-    client.fails(Code.NO_PERM, "obj_version", "set_pool_properties", pool="tank", properties={"obj_version": "1"})
+    client.fails(Code.NO_PERM, "perf_domain", "set_pool_properties", pool="tank", properties={"perf_domain": "root"})
 
     assert client("get_pool_acl", pool="tank") == {"entries": ["A::OWNER@:rw"], "owner_user": "joe@", "owner_group": "lab@x"}
     for call, arguments, entries in [
@@ -89,6 +89,33 @@ def test_wrong_pools(client: Client) -> None:
     ]:
         client.fails(code, text, "create_pool", **{"label": "tank", **arguments})
     assert client.labels() == []
+
+
+def test_read_only_properties(client: Client) -> None:
+    for name, value in {"obj_version": "99", "upgrade_status": "failed", "owner": "bob@", "group": "lab@", "svc_list": "0"}.items():
+        assert "is read-only" in json.loads(attempt(f"dmg -j pool set-prop none {name}:{value}").stdout)["error"]
+        client.fails(Code.INVAL, f"{name} is read-only", "set_pool_properties", pool="none", properties={name: value})
+        client.fails(Code.INVAL, f"{name} is read-only", "create_pool", label="tank", properties={name: value}, **SMALL)
+
+
+def test_labels_like_uuids(client: Client) -> None:
+    identity = uuid.uuid4()
+    for label in (identity.hex, identity.hex.upper(), str(identity), identity.urn, f"{{{identity}}}"):
+        client.fails(Code.INVAL, "form of a UUID", "set_pool_properties", pool="none", properties={"label": label})
+        client.fails(Code.INVAL, "form of a UUID", "create_pool", label=label, **SMALL)
+
+
+def test_uuid_objects(client: Client) -> None:
+    """Also the other forms of a UUID name the pool, and a label that is nearly one is a label."""
+    identity = uuid.uuid4()
+    label = identity.hex[1:]
+    assert client("create_pool", label=label, uuid=identity, ranks=[0], **SMALL)["uuid"] == str(identity)
+    for pool in (identity, identity.hex, identity.urn, f"{{{identity}}}", label):
+        client("set_pool_properties", pool=pool, properties={"reclaim": "time"})
+        assert client("get_pool_properties", pool=pool, names=["reclaim"]) == {"reclaim": "time"}
+        assert client("query_pool", pool=pool)["label"] == label
+        assert client("get_pool_acl", pool=pool)["owner_user"] == "root@"
+    client("destroy_pool", pool=identity)
 
 
 def test_concurrent_calls(client: Client) -> None:

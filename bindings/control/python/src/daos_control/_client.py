@@ -23,7 +23,9 @@ from ._messages import MESSAGES, convert, encode
 from ._properties import decode_properties, encode_properties, number_of
 from ._results import Acl, Condition, CreatedPool, Health, Member, Pool, PoolInfo, Replicas
 from ._search import Method, Search
+from ._slots import REQUESTS_MAX, Slots
 from ._tables import PROPERTIES, Code
+from ._uuids import as_uuid
 
 TIMEOUT_S = 5 * 60.0
 CREATE_TIMEOUT_S = 30 * 60.0
@@ -66,6 +68,7 @@ class Client:
         #: The last leader first.
         self._hosts = self._config.hosts()
         self._lock = threading.Lock()
+        self._slots: dict[Method, Slots] = {}
         self._stamps = [] if self._config.allow_insecure else stamps(self._config)
         self._certificates = None if self._config.allow_insecure else Certificates(self._config)
 
@@ -104,7 +107,7 @@ class Client:
         group: str = "",
         acl: Sequence[str] = (),
         properties: Mapping[str, int | str] | None = None,
-        uuid: str = "",
+        uuid: str | UUID = "",
         timeout_s: float = CREATE_TIMEOUT_S,
     ) -> CreatedPool:
         """Creates a pool.
@@ -119,7 +122,7 @@ class Client:
             raise failure(Code.INVAL, f"pool {label}: ranks and their number exclude each other; give one")
         if "label" in (properties or {}):
             raise failure(Code.INVAL, f"pool {label}: the label is an argument; take it out of the properties")
-        identity = _as_uuid(uuid) if uuid else str(uuid4())
+        identity = as_uuid(uuid) if uuid else str(uuid4())
         if not identity:
             raise failure(Code.INVAL, f'pool {label}: "{uuid}" is not a UUID; give one, or none')
         reply = self._call(
@@ -144,11 +147,11 @@ class Client:
         """All pools, as the management service knows them."""
         return [convert(pool, Pool) for pool in self._call(_LIST, _deadline(timeout_s)).pools]
 
-    def query_pool(self, pool: str, *, timeout_s: float = TIMEOUT_S) -> PoolInfo:
+    def query_pool(self, pool: str | UUID, *, timeout_s: float = TIMEOUT_S) -> PoolInfo:
         """State and space of a pool."""
-        return convert(self._call(_QUERY, _deadline(timeout_s), id=pool, query_mask=QUERY_MASK), PoolInfo)
+        return convert(self._call(_QUERY, _deadline(timeout_s), id=str(pool), query_mask=QUERY_MASK), PoolInfo)
 
-    def destroy_pool(self, pool: str, *, recursive: bool = False, force: bool = False, timeout_s: float = TIMEOUT_S) -> None:
+    def destroy_pool(self, pool: str | UUID, *, recursive: bool = False, force: bool = False, timeout_s: float = TIMEOUT_S) -> None:
         """Destroys a pool: with `recursive` although it has containers, with `force` although it is in use."""
         deadline_s = _deadline(timeout_s)
         identity = self._resolve(pool, deadline_s)
@@ -160,28 +163,28 @@ class Client:
             if search.attempts == 1 or any(it.uuid == identity for it in self._call(_LIST, deadline_s).pools):
                 raise
 
-    def get_pool_properties(self, pool: str, names: Iterable[str] = (), *, timeout_s: float = TIMEOUT_S) -> dict[str, int | str]:
+    def get_pool_properties(self, pool: str | UUID, names: Iterable[str] = (), *, timeout_s: float = TIMEOUT_S) -> dict[str, int | str]:
         """These properties, or all, by the names of `dmg pool get-prop`."""
         wanted = [{"number": number_of(name)} for name in _texts(names) or PROPERTIES]
-        return decode_properties(self._call(_GET_PROPERTIES, _deadline(timeout_s), id=pool, properties=wanted).properties)
+        return decode_properties(self._call(_GET_PROPERTIES, _deadline(timeout_s), id=str(pool), properties=wanted).properties)
 
-    def set_pool_properties(self, pool: str, properties: Mapping[str, int | str], *, timeout_s: float = TIMEOUT_S) -> None:
+    def set_pool_properties(self, pool: str | UUID, properties: Mapping[str, int | str], *, timeout_s: float = TIMEOUT_S) -> None:
         """Sets properties, as in {"reclaim": "disabled", "space_rb": 10}."""
         self._change(_SET_PROPERTIES, pool, timeout_s, properties=encode_properties(properties))
 
-    def get_pool_acl(self, pool: str, *, timeout_s: float = TIMEOUT_S) -> Acl:
+    def get_pool_acl(self, pool: str | UUID, *, timeout_s: float = TIMEOUT_S) -> Acl:
         """The access control list."""
-        return convert(self._call(_GET_ACL, _deadline(timeout_s), id=pool).acl, Acl)
+        return convert(self._call(_GET_ACL, _deadline(timeout_s), id=str(pool)).acl, Acl)
 
-    def overwrite_pool_acl(self, pool: str, entries: Iterable[str], *, timeout_s: float = TIMEOUT_S) -> Acl:
+    def overwrite_pool_acl(self, pool: str | UUID, entries: Iterable[str], *, timeout_s: float = TIMEOUT_S) -> Acl:
         """Replaces all entries, and returns the new list."""
         return convert(self._change(_OVERWRITE_ACL, pool, timeout_s, entries=_texts(entries)).acl, Acl)
 
-    def update_pool_acl(self, pool: str, entries: Iterable[str], *, timeout_s: float = TIMEOUT_S) -> Acl:
+    def update_pool_acl(self, pool: str | UUID, entries: Iterable[str], *, timeout_s: float = TIMEOUT_S) -> Acl:
         """Adds entries or replaces those of the same principals, and returns the new list."""
         return convert(self._change(_UPDATE_ACL, pool, timeout_s, entries=_texts(entries)).acl, Acl)
 
-    def delete_pool_acl(self, pool: str, principal: str, *, timeout_s: float = TIMEOUT_S) -> Acl:
+    def delete_pool_acl(self, pool: str | UUID, principal: str, *, timeout_s: float = TIMEOUT_S) -> Acl:
         """Removes the entry of `u:name@`, `g:name@`, `OWNER@`, `GROUP@` or `EVERYONE@`, and returns the new list."""
         deadline_s = _deadline(timeout_s)
         identity = self._resolve(pool, deadline_s)
@@ -197,13 +200,13 @@ class Client:
         except ControlError as error:
             raise failure(error.code, error.message, uncertain=True) from None
 
-    def _change(self, method: Method, pool: str, timeout_s: float, **fields: Any) -> Any:
+    def _change(self, method: Method, pool: str | UUID, timeout_s: float, **fields: Any) -> Any:
         deadline_s = _deadline(timeout_s)
         return self._call(method, deadline_s, id=self._resolve(pool, deadline_s), **fields)
 
-    def _resolve(self, pool: str, deadline_s: float) -> str:
+    def _resolve(self, pool: str | UUID, deadline_s: float) -> str:
         """The UUID of a pool that exists."""
-        identity = _as_uuid(pool)
+        identity = as_uuid(pool)
         for it in self._call(_LIST, deadline_s).pools:
             if it.uuid == identity or it.label == pool:
                 return str(it.uuid)
@@ -223,7 +226,17 @@ class Client:
             return Search(method, request, self._hosts, self._certificates)
 
     def _run(self, search: Search, method: Method, deadline_s: float) -> Any:
-        reply = MESSAGES[method.reply].FromString(search.run(deadline_s))
+        with self._lock:
+            slots = self._slots.setdefault(method, Slots())
+        try:
+            search.connection = slots.acquire(deadline_s)
+        except TimeoutError:
+            reason = f"behind {REQUESTS_MAX} such requests of this client"
+            raise failure(Code.TIMEDOUT, f"{method.path}: timed out ({reason}); check the servers, or allow more time") from None
+        try:
+            reply = MESSAGES[method.reply].FromString(search.run(deadline_s))
+        finally:
+            slots.release(search.connection)
         if not method.any_host:
             with self._lock:
                 self._hosts = list(dict.fromkeys([search.host, *search.hosts]))
@@ -234,15 +247,6 @@ class Client:
 
 def _deadline(timeout_s: float) -> float:
     return time.monotonic() + min(timeout_s, TIMEOUT_MAX_S)
-
-
-def _as_uuid(text: str) -> str:
-    """The usual form of a UUID; empty for a label."""
-    try:
-        usual = str(UUID(text))
-    except ValueError:
-        return ""
-    return usual if text.lower() in (usual, usual.replace("-", "")) else ""
 
 
 def _texts(texts: Iterable[str]) -> list[str]:

@@ -23,8 +23,11 @@ from ._errors import ControlError, failure
 from ._messages import MESSAGES
 from ._tables import VERSION, Code
 
-#: How long a host has for a handshake, and for the answer to a ping.
+#: How long a host has for a handshake, and for the answer to a ping: at first, and at most.
 PROBE_TIMEOUT_S = 3.0
+PROBE_TIMEOUT_MAX_S = 20.0
+#: A probe that fails after this part of its time has timed out. The server's timer may end a ping just before ours does.
+SILENT_FRACTION = 0.9
 #: After each such time without a result, twice as many hosts are probed at once.
 HEDGE_S = 0.25
 PROBES_MAX = 64
@@ -71,16 +74,16 @@ class Refusal:
 class Connection:
     """A channel to a server that has answered a ping."""
 
-    def __init__(self, host: str, certificates: Certificates | None) -> None:
+    def __init__(self, host: str, certificates: Certificates | None, timeout_s: float) -> None:
         self.host = host
-        ip, port = _reach(host)
+        ip, port = _reach(host, timeout_s)
         target = f"ipv6:[{urllib.parse.quote(ip, ':')}]:{port}" if ":" in ip else f"ipv4:{ip}:{port}"
         if certificates:
-            credentials, name = certificates.credentials(host, (ip, port), PROBE_TIMEOUT_S)
+            credentials, name = certificates.credentials(host, (ip, port), timeout_s)
             self._channel = grpc.secure_channel(target, credentials, [*_OPTIONS, ("grpc.ssl_target_name_override", name)])
         else:
             self._channel = grpc.insecure_channel(target, _OPTIONS)
-        pong = self.send("/ctl.CtlSvc/Ping", b"", PROBE_TIMEOUT_S)
+        pong = self.send("/ctl.CtlSvc/Ping", b"", timeout_s)
         if isinstance(pong, Refusal):
             self.close()
             # The server says so itself, in a GOAWAY frame whose text not all versions of gRPC pass on.
@@ -112,11 +115,11 @@ class Connection:
         return Refusal(error)
 
 
-def _reach(host: str) -> tuple[str, int]:
+def _reach(host: str, timeout_s: float) -> tuple[str, int]:
     """An address of `host` that accepts connections. grpcio's own resolver would pass over the system's name service switch."""
     name, _, port = host.rpartition(":")
     try:
-        with socket.create_connection((name.strip("[]"), int(port)), PROBE_TIMEOUT_S) as connection:
+        with socket.create_connection((name.strip("[]"), int(port)), timeout_s) as connection:
             return socket.getnameinfo(connection.getpeername(), socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0], int(port)
     except (OSError, UnicodeError) as error:
         raise failure(Code.UNREACH, f"cannot connect to {host}: {error}") from None
@@ -125,13 +128,20 @@ def _reach(host: str) -> tuple[str, int]:
 class Probes:
     """One pass over hosts, each probed once: one at a time, and more while those keep silent."""
 
-    def __init__(self, hosts: Iterable[str], certificates: Certificates | None) -> None:
+    def __init__(self, hosts: Iterable[str], certificates: Certificates | None, timeout_s: float) -> None:
+        #: Hosts whose probe has timed out: they may be slow rather than dead.
+        self.silent: set[str] = set()
+        self._timeout_s = timeout_s
         self._certificates = certificates
         self._waiting = deque(hosts)
         self._started: set[str] = set()
         self._running: set[Future[Connection]] = set()
         self._finished: queue.SimpleQueue[Future[Connection]] = queue.SimpleQueue()
         self._width = 1
+
+    def adopt(self, connection: Connection) -> None:
+        """Takes a connection that has just had a reply for the first probe."""
+        self._begin(connection.host).set_result(connection)
 
     def prefer(self, host: str) -> None:
         self._waiting.appendleft(host)
@@ -165,14 +175,21 @@ class Probes:
 
     def _start(self, host: str) -> None:
         def run() -> None:
+            began_s = time.monotonic()
             try:
-                probe.set_result(Connection(host, self._certificates))
+                probe.set_result(Connection(host, self._certificates, self._timeout_s))
             except Exception as error:  # noqa: BLE001 - raised in the caller's thread
+                if time.monotonic() - began_s >= SILENT_FRACTION * self._timeout_s:
+                    self.silent.add(host)
                 probe.set_exception(error)
 
         if host not in self._started:
-            probe: Future[Connection] = Future()
-            probe.add_done_callback(self._finished.put)
-            self._started.add(host)
-            self._running.add(probe)
+            probe = self._begin(host)
             threading.Thread(target=run, name=f"daos_control probe of {host}", daemon=True).start()
+
+    def _begin(self, host: str) -> Future[Connection]:
+        probe: Future[Connection] = Future()
+        probe.add_done_callback(self._finished.put)
+        self._started.add(host)
+        self._running.add(probe)
+        return probe

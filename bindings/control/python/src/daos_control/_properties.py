@@ -6,7 +6,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ._errors import failure
-from ._tables import PROPERTIES, Code
+from ._tables import PROPERTIES, READ_ONLY, Code
+from ._uuids import as_uuid
 
 _NAMES = {number: name for name, (number, _, _) in PROPERTIES.items()}
 
@@ -36,6 +37,11 @@ def decode_properties(properties: Iterable[Any]) -> dict[str, int | str]:
 def _encode_value(name: str, value: int | str) -> dict[str, Any]:
     _, words, is_text = PROPERTIES[name]
     text = str(value)
+    if name in READ_ONLY:
+        remedy = "choose it with `user` and `group` of create_pool" if name in ("owner", "group") else "leave it out"
+        raise failure(Code.INVAL, f"pool property {name} is read-only; {remedy}")
+    if name == "label" and as_uuid(text):
+        raise failure(Code.INVAL, f'label "{text}" has the form of a UUID, so it would not name its pool; choose another')
     if is_text:
         return {"strval": text}
     if text in words:

@@ -137,3 +137,4 @@ PROPERTIES: dict[str, tuple[int, dict[str, int], bool]] = {
     "svc_ops_enabled": (26, {}, False),
     "svc_ops_entry_age": (27, {}, False),
 }
+READ_ONLY = ["owner", "group", "svc_list", "upgrade_status", "obj_version"]
