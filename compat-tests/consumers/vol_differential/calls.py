@@ -94,6 +94,14 @@ class Drawer:
         parent = self.found(at, posixpath.dirname(path) or ".")
         return isinstance(item, h5py.Group) and isinstance(parent, h5py.Group) and parent["."] == item["."]
 
+    def leads_to_parent(self, at, path):
+        """So it does if that link is below a group that is deleted."""
+        item, links = self.found(at, path), []
+        if not isinstance(item, h5py.Group):
+            return False
+        item.visit_links(links.append)
+        return any(self.is_parent(at, path, item[link]) for link in links if isinstance(item.get(link, getlink=True), h5py.HardLink))
+
     def create_group(self):
         at, path, is_ordered = self.handle(), self.path(), self.maybe()
         return lambda side: side.hold(side.item(at).create_group(path, track_order=is_ordered))
@@ -131,6 +139,8 @@ class Drawer:
     def delete(self):
         at = self.handle()
         path = self.path(at)
+        if self.leads_to_parent(at, path):
+            return None
         return lambda side: side.item(at).__delitem__(path)
 
     def hard_link(self):
@@ -158,6 +168,8 @@ class Drawer:
             return None
         at, to = self.handle(), self.handle()
         old, new = self.path(at), self.path()
+        # A native file looks for an existing name below the target group, also if the path is absolute.
+        to = 0 if new.startswith("/") else to
         options = {"shallow": self.maybe(0.2), "without_attrs": self.maybe(0.2)}
         return lambda side: side.item(at).copy(old, side.item(to), new, **options)
 
@@ -231,6 +243,9 @@ class Drawer:
         index = tuple(slice(self.random.randint(0, size // 2), None, self.random.choice([1, 1, 2, 3])) for size in dataset.shape)
         field = dataset.dtype.names[self.random.choice([0, -1])]
         value = self.values_for(dataset, index, dataset.dtype)[field]
+        # A native file gives the other fields no fill value if a first write covers all elements of a chunk.
+        if dataset.file.mode != "r" and dataset.size:
+            dataset[()] = dataset[()]
         return lambda side: side.item(at).__setitem__((*index, field), value)
 
     def resize(self):
@@ -268,7 +283,8 @@ class Drawer:
         return self.random.choice([
             lambda side: side.item(at).attrs.__delitem__(name),
             lambda side: side.item(at).attrs.__delitem__(other),
-            lambda side: side.item(at).attrs.modify(name, number),
+            # A native file that is read-only raises, and gives the new value from then on.
+            (lambda side: side.item(at).attrs.modify(name, number)) if self.native.files[0].mode != "r" else None,
             lambda side: h5py.h5a.rename(side.item(at).id, name.encode(), other.encode()),
             create_twice,
         ])  # fmt: skip
