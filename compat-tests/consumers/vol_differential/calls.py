@@ -155,12 +155,13 @@ class Drawer:
         return lambda side: side.item(at).__setitem__(path, h5py.SoftLink(target))
 
     def move(self):
-        # HDF5 crashes when it moves a link from a native group that has no name.
-        at = self.handle(fits=lambda item: item.name)
+        # HDF5 crashes when it moves a link from a native group that has lost its name. Opened by that, it has it again.
+        at = self.handle(fits=lambda item: item.name and self.found(0, item.name) == item)
         old, new = self.path(at), self.path()
         if self.is_parent(at, new, self.found(at, old)):
             return None
-        return lambda side: side.item(at).move(old, new)
+        native = self.native
+        return lambda side: (side.item(0)[side.item(at).name] if side is native else side.item(at)).move(old, new)
 
     def copy(self):
         # HDF5 damages its own state when it refuses to copy into a native file that is read-only.
