@@ -60,6 +60,16 @@ def native_files_stay_native(path: str) -> None:
 
 
 @daos_check
+def intermediate_groups_order_attributes(path: str) -> None:
+    with h5py.File(path, "w") as f:
+        f.create_group("ordered/g", track_order=True)
+        f.create_group("sorted/g")
+        for name, order in (("ordered", ["b", "a"]), ("sorted", ["a", "b"])):
+            f[name].attrs.update(b=1, a=2)
+            expect(list(f[name].attrs), order)
+
+
+@daos_check
 def names_follow_moves(path: str) -> None:
     with h5py.File(path, "w") as f:
         x = f.create_dataset("a/b/x", data=[1])

@@ -41,7 +41,9 @@ pub unsafe extern "C" fn create(
         let own = converted.as_ref().map_or(dcpl, |converted| converted.0);
         let create =
             || (class().dataset_create)(parent, at, null(), lcpl, datatype, space, own, dapl, dxpl, null_mut());
-        Creation { item: parent, name, lcpl, access: dapl }.run(create).inspect(|_| datasets::warn_of_filters(dcpl))
+        Creation { item: parent, name, lcpl, access: dapl, properties: Some(dcpl) }
+            .run(create)
+            .inspect(|_| datasets::warn_of_filters(dcpl))
     })
 }
 

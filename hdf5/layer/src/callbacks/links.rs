@@ -21,6 +21,8 @@ pub(super) struct Destination<'a> {
     from: &'a Handle,
     address: Address<'a>,
     creates_groups: bool,
+    /// The flags of the attribute order of intermediate groups.
+    attribute_order: u32,
     /// Intermediate groups, with the flags of their link order. A transaction that is repeated takes them again.
     made: Vec<(Token, u32)>,
     /// Those that the last attempt has linked.
@@ -46,7 +48,20 @@ impl<'a> Destination<'a> {
         let mut creates_groups = 0;
         // SAFETY: HDF5 checks IDs; a place for the flag.
         called(unsafe { hdf5::H5Pget_create_intermediate_group(lcpl, &mut creates_groups) })?;
-        Ok(Destination { from, address, creates_groups: creates_groups != 0, made: Vec::new(), used: Vec::new() })
+        Ok(Destination {
+            from,
+            address,
+            creates_groups: creates_groups != 0,
+            attribute_order: 0,
+            made: Vec::new(),
+            used: Vec::new(),
+        })
+    }
+
+    /// As in a native file, intermediate groups track the order of attributes if the new group or dataset does.
+    pub(super) fn inherit_from(&mut self, creation_properties: Id) -> Outcome<()> {
+        // SAFETY: HDF5 checks IDs; a place for the flags.
+        called(unsafe { hdf5::H5Pget_attr_creation_order(creation_properties, &mut self.attribute_order) })
     }
 
     /// Makes the link, in one transaction with what `prepare` does. That gives the link's target.
@@ -84,7 +99,8 @@ impl<'a> Destination<'a> {
             let spare = self.made.iter().find(|(made, own)| *own == flags && !self.used.contains(made));
             let new = match spare {
                 Some((spare, _)) => *spare,
-                None => create_group(&self.from.file, flags).inspect(|new| self.made.push((*new, flags)))?,
+                None => create_group(&self.from.file, flags, self.attribute_order)
+                    .inspect(|new| self.made.push((*new, flags)))?,
             };
             self.used.push(new);
             unlinked::count_first_link(view, new);
@@ -96,7 +112,7 @@ impl<'a> Destination<'a> {
 }
 
 /// Makes a group without a name, on this rank alone.
-fn create_group(file: &File, link_order: u32) -> Outcome<Token> {
+fn create_group(file: &File, link_order: u32, attribute_order: u32) -> Outcome<Token> {
     fork::check_may_create(file.fork_depth)?;
     let access = access::independent_access(file)?;
     let gapl = access.as_ref().map_or_else(|| hdf5::global(c"H5P_LST_GROUP_ACCESS_ID_g"), |access| access.0);
@@ -105,6 +121,7 @@ fn create_group(file: &File, link_order: u32) -> Outcome<Token> {
     unsafe {
         let gcpl = Open::checked(hdf5::H5Pcreate(hdf5::global(c"H5P_CLS_GROUP_CREATE_ID_g")))?;
         called(hdf5::H5Pset_link_creation_order(gcpl.0, link_order))?;
+        called(hdf5::H5Pset_attr_creation_order(gcpl.0, attribute_order))?;
         let at = &Location::itself(id_type::FILE);
         let create =
             || opened((class().group_create)(file.item(), at, null(), lcpl, gcpl.0, gapl, default_dxpl(), null_mut()));

@@ -27,6 +27,8 @@ pub(super) struct Creation {
     pub name: Name,
     pub lcpl: Id,
     pub access: Id,
+    /// The creation properties of a group or dataset.
+    pub properties: Option<Id>,
 }
 
 impl Creation {
@@ -40,7 +42,8 @@ impl Creation {
         let file = &from.file;
         file.store.check_writable()?;
         fork::check_may_create(file.fork_depth)?;
-        let place = Destination::new(&from, Address::of_path(path, self.access), self.lcpl)?;
+        let mut place = Destination::new(&from, Address::of_path(path, self.access), self.lcpl)?;
+        self.properties.map_or(Ok(()), |properties| place.inherit_from(properties))?;
         let (item, new) = connector::watching_ids(|| opened(create_anonymous()))?;
         let (object, made) = (new.object, Temporary::new(item, ObjectKind::of(new.object)));
         let is_anonymous = self.name.is_null();
@@ -71,7 +74,7 @@ pub unsafe extern "C" fn create_group(
     // SAFETY: the contract.
     item(|| unsafe {
         let create = || (class().group_create)(parent, at, null(), lcpl, gcpl, gapl, dxpl, null_mut());
-        Creation { item: parent, name, lcpl, access: gapl }.run(create)
+        Creation { item: parent, name, lcpl, access: gapl, properties: Some(gcpl) }.run(create)
     })
 }
 
@@ -89,7 +92,7 @@ pub unsafe extern "C" fn commit_datatype(
     // SAFETY: the contract.
     item(|| unsafe {
         let create = || (class().datatype_commit)(parent, at, null(), datatype, lcpl, tcpl, tapl, dxpl, null_mut());
-        Creation { item: parent, name, lcpl, access: tapl }.run(create)
+        Creation { item: parent, name, lcpl, access: tapl, properties: None }.run(create)
     })
 }
 
