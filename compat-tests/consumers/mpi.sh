@@ -6,7 +6,7 @@
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")
-page=$here/../../docs/mpi.md
+page="$here/../../docs/mpi.md"
 home=$(mktemp -d)
 trap 'rm -rf "$home"' EXIT
 

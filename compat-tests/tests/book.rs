@@ -16,9 +16,10 @@ fn pages() -> Vec<(String, String)> {
     pages.map(|path| (name(&path), fs::read_to_string(&path).expect("a page"))).collect()
 }
 
-/// Targets of the links in a text, without what is behind `#`.
+/// Targets of the links outside a text's examples, without what is behind `#`.
 fn links(text: &str) -> impl Iterator<Item = &str> {
-    let targets = text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target);
+    let after_labels = text.split("```").step_by(2).flat_map(|prose| prose.split("](").skip(1));
+    let targets = after_labels.filter_map(|rest| rest.split_once(')')).map(|(target, _)| target);
     targets.map(|target| target.split('#').next().unwrap_or_default()).filter(|target| !target.is_empty())
 }
 
@@ -58,9 +59,14 @@ fn examples_are_run() {
     let run = makefile.lines().find_map(|line| line.strip_prefix("PAGES = ")).expect("pages");
     let run: BTreeSet<&str> = run.split(' ').collect();
     let called = makefile.split_whitespace().filter(|word| word.starts_with("compat-tests/") && word.ends_with(".sh"));
-    let scripts: String = called.map(|path| fs::read_to_string(tree().join(path)).expect("a script")).collect();
+    let mut scripts: String =
+        called.clone().map(|path| fs::read_to_string(tree().join(path)).expect("a script")).collect();
+    // A script's tests are in the directory of its name.
+    scripts.extend(
+        called.filter_map(|path| fs::read_to_string(tree().join(path).with_extension("").join("test_page.py")).ok()),
+    );
     for (name, text) in pages() {
-        let is_run = run.contains(name.as_str()) || scripts.contains(&format!("/docs/{name}.md\""));
+        let is_run = run.contains(name.as_str()) || scripts.contains(&format!("docs/{name}.md\""));
         assert_eq!(text.contains("```"), is_run, "{name}.md has examples, or is run");
     }
 }
