@@ -74,6 +74,7 @@ fn explain(error: &serde_saphyr::Error, text: &str, path: &Path) -> Error {
         }
         E::DuplicateMappingKey { key: Some(key), .. } => format!("key {key:?} is given twice in the same mapping"),
         E::Budget { .. } => "the file has too many entries, or nests too deeply, to be a configuration".to_string(),
+        E::MultipleDocuments { .. } => "the file has a second YAML document; remove the `---` between them".to_string(),
         E::Eof { .. } => "the file is empty; a mapping of keys was expected".to_string(),
         other => {
             let text = other.to_string();
@@ -193,6 +194,8 @@ mod tests {
         assert!(kind.starts_with("a.yml line 1: key \"port\": expected a whole number"), "{kind}");
         let nested = refusal("transport_config:\n  allow_insecure: perhaps\n");
         assert!(nested.contains("line 2") && nested.contains("true or false"), "{nested}");
+        let documents = refusal("port: 1\n---\nport: 2\n");
+        assert!(documents.contains("second YAML document"), "{documents}");
         let twice = refusal("port: 1\nport: 2\n");
         assert!(twice.contains("twice"), "{twice}");
         assert!(refusal("access_points: {").starts_with("a.yml"));
