@@ -11,7 +11,7 @@ use crate::service::state::Service;
 use daos_common::acl::{Acl, Entry, Ownership};
 use daos_common::label::check_label;
 use daos_common::pool_map::{Balancing, DomainKind, PoolMap, RankPlace, Spared, Target};
-use daos_common::props::{Prop, PropValue, po};
+use daos_common::props::{Prop, PropValue, Settable, po};
 use daos_common::{Der, Rank, Result, props};
 use daos_proto::mgmt;
 use daos_wire::Opcode;
@@ -235,6 +235,18 @@ fn map(service: &Service, request: &mgmt::PoolCreateReq, ranks: &[Rank]) -> Resu
 
 fn properties(request: &mgmt::PoolCreateReq) -> Result<Vec<Prop>> {
     let mut asked = props_of(&request.properties)?;
+    for prop in &asked {
+        let info = props::by_number(prop.number)?;
+        match info.settable {
+            Settable::Never => {
+                return Err(Der::INVAL.err(format!("property {:?} is read-only; leave it out", info.key)));
+            }
+            Settable::ByApi => {
+                return Err(Der::INVAL.err(format!("give {:?} in its own field, not as a property", info.key)));
+            }
+            _ => {}
+        }
+    }
     if let Some(PropValue::Text(label)) = props::get(&asked, po::LABEL) {
         check_label(label)?;
     }
