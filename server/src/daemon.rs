@@ -9,7 +9,7 @@ use crate::engine::instance::{Instance, Wanted};
 use crate::engine::telemetry;
 use crate::health::readiness::Readiness;
 use crate::mgmt::service::Replicas;
-use crate::mgmt::{Mgmt, PoolLifecycle};
+use crate::mgmt::{Mgmt, PoolLifecycle, Pools};
 use crate::node::address::place_in_system;
 use crate::node::server;
 use crate::node::server::Server;
@@ -35,8 +35,8 @@ use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
 use tower::Layer;
 
-/// How often pools that could not be destroyed at once are tried again.
-const DESTROY_RETRY: Duration = Duration::from_secs(2);
+/// How often pools that could not be destroyed or renamed at once are tried again.
+const POOL_RETRY: Duration = Duration::from_secs(2);
 /// Connections that wait to be accepted; the kernel has whoever comes then try again after a second.
 const BACKLOG: u32 = 4096;
 /// Largest gRPC message.
@@ -45,8 +45,16 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Comes back to pools that could not be destroyed at once, or whose creation a leader didn't finish.
 async fn finish_pools(lifecycle: PoolLifecycle) {
     loop {
-        tokio::time::sleep(DESTROY_RETRY).await;
+        tokio::time::sleep(POOL_RETRY).await;
         lifecycle.finish_pools().await;
+    }
+}
+
+/// Comes back to renames of pools that a caller or a leader didn't finish.
+async fn finish_renames(pools: Pools) {
+    loop {
+        tokio::time::sleep(POOL_RETRY).await;
+        pools.finish_renames().await;
     }
 }
 
@@ -184,6 +192,7 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
     if server.is_replica {
         tasks.spawn(until_stopped(Arc::clone(&server), health::monitor(Arc::clone(&server))));
         tasks.spawn(finish_pools(mgmt.lifecycle.clone()));
+        tasks.spawn(finish_renames(mgmt.pools.clone()));
         tasks.spawn(until_stopped(Arc::clone(&server), mgmt.clone().announce_retirements()));
     }
     let mut engines = JoinSet::new();

@@ -12,7 +12,7 @@ use daos_common::acl::{Acl, Entry, Ownership, Principal};
 use daos_common::label::parse_name;
 use daos_common::{Der, Rank, Result};
 use daos_datapath::runtime::lease::may_exclude;
-use daos_proto::drpc::{Method, Reply, Status, decode_body};
+use daos_proto::drpc::{Method, Reply, Status, Ticketed, decode_body};
 use daos_proto::{Message, mgmt};
 use daos_wire::Opcode;
 use daos_wire::mgmt::{ForwardReply, ForwardRequest, TargetDestroyRequest};
@@ -188,11 +188,14 @@ fn may_repeat(method: Method) -> bool {
 pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Result<Reply> {
     macro_rules! here {
         ($request:ty, $job:expr) => {{
-            let request = match decode_body::<$request>(body) {
+            let Ticketed { message: request, ticket } = match decode_body::<Ticketed<$request>>(body) {
                 Ok(request) => request,
                 Err(status) => return Ok(Err(status)),
             };
             let pool = service.pool(parse(request.place().0)?)?;
+            if let Some(Err(next)) = ticket.map(|ticket| pool.tickets.take(ticket)) {
+                return Ok(Ok(Ticketed { message: (), ticket: Some(next) }.encode_to_vec()));
+            }
             match pool.db.answer($job(service.clone(), pool.clone(), request)).await {
                 // The next leader is asked to finish it.
                 Err(error) if error.code() == Der::NOTLEADER && may_repeat(method) => return Err(error),

@@ -6,5 +6,6 @@ pub(crate) mod query;
 mod resize;
 pub mod service;
 pub mod settings;
+mod tickets;
 mod unnamed_groups;
 pub(crate) mod upgrade;

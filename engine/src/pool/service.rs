@@ -1,6 +1,7 @@
 //! [`PoolService`]: opening a replica, founding the service, and taking over as its leader.
 
 use super::metrics::ServiceGauges;
+use super::tickets::Tickets;
 use super::unnamed_groups::UnnamedGroups;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
@@ -32,6 +33,7 @@ pub struct PoolService {
     pub containers: Rc<ContService>,
     /// Its metrics.
     pub operations: ServiceOps,
+    pub(crate) tickets: Tickets,
     /// A task follows the upgrade.
     pub(super) upgrading: Cell<bool>,
     pub(super) unnamed_groups: UnnamedGroups,
@@ -62,6 +64,7 @@ impl PoolService {
             db,
             pool_map,
             containers,
+            tickets: Tickets::default(),
             upgrading: Cell::new(false),
             unnamed_groups: UnnamedGroups::default(),
             operations: ServiceOps::new(&cluster.node.pool_metrics, pool),
@@ -149,6 +152,7 @@ impl PoolService {
         let newest_time = state.newest_time();
         cluster.node.worker()?.discard(self.db.state.replace(state));
         self.pool_map.admit_times(cluster, newest_time)?;
+        self.tickets.begin_tenure(cluster.node.rank(), cluster.node.clock.now());
         self.db.replica.begin(version);
         if self.db.is_founded() {
             tracing::info!("pool {}: this rank leads its service", self.db.pool);

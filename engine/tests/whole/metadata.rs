@@ -6,7 +6,7 @@ use daos_common::placement::ObjectLayout;
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Rank, flags};
-use daos_proto::drpc::Method;
+use daos_proto::drpc::{Method, Ticket, Ticketed};
 use daos_proto::mgmt;
 use daos_wire::Opcode;
 use daos_wire::mgmt::{PoolFindReply, PoolFindRequest, PoolListReply, PoolListRequest, RankInfoReply, RankInfoRequest};
@@ -187,6 +187,36 @@ fn attributes_numbers_snapshots() {
     destroy(snap.epoch, u64::MAX).unwrap();
     let list: ContSnapListReply = world.ask(0, Opcode::ContSnapList, &by_handle).unwrap();
     assert!(list.snapshots.is_empty());
+}
+
+/// Aim: a change isn't applied after one with a later ticket, twice, or after a restart.
+#[test]
+fn late_changes_are_refused() {
+    let (mut world, ..) = World::ready_to_write(0, |_| None);
+    let grant = |world: &World, user: &str, ticket: Ticket| {
+        let entries = vec![format!("A::{user}@:rw")];
+        let message = mgmt::ModifyAclReq { id: POOL.to_string(), entries, ..Default::default() };
+        let request = Ticketed { message, ticket: Some(ticket) };
+        world.drpc::<Ticketed<mgmt::AclResp>>(Method::PoolOverwriteAcl, &request).ticket
+    };
+    let entries = |world: &World| {
+        let request = mgmt::GetAclReq { id: POOL.to_string(), ..Default::default() };
+        world.drpc::<mgmt::AclResp>(Method::PoolGetAcl, &request).acl.unwrap().entries
+    };
+    let before = entries(&world);
+    let [earlier, later, last] = [(); 3].map(|()| grant(&world, "joe", Ticket::default()).unwrap());
+    assert_eq!(entries(&world), before);
+    assert_eq!(grant(&world, "ann", later), None);
+    for void in [earlier, later, Ticket { number: u64::MAX, ..last }] {
+        assert!(grant(&world, "joe", void).is_some(), "{void:?}");
+    }
+    world.stop();
+    world.start();
+    let fresh = [(); 4].map(|()| grant(&world, "joe", Ticket::default()).unwrap());
+    assert!(grant(&world, "joe", last).is_some());
+    assert_eq!(entries(&world), ["A::ann@:rw"]);
+    assert_eq!(grant(&world, "bob", fresh[0]), None);
+    assert_eq!(entries(&world), ["A::bob@:rw"]);
 }
 
 /// Aim: what daos_server asks about a pool: state, properties, ACL, targets, eviction, destruction.

@@ -21,6 +21,7 @@ pub mod frame;
 mod method;
 mod server;
 mod socket;
+mod ticket;
 
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ pub use client::Client;
 pub use method::{Method, Module};
 pub use server::{Handler, Server};
 pub use socket::{Listener, Peer};
+pub use ticket::{Ticket, Ticketed};
 
 use daos_common::{Der, Error, Result};
 use prost::Message;

@@ -8,7 +8,7 @@
 //! | `join`, `replace`, `secret` | what engines ask for when they start | |
 //! | `attach`, `settings` | what clients need to reach the system; its attributes and properties | |
 //! | [`Members`] | querying, stopping, starting, excluding and erasing ranks | |
-//! | [`Pools`] | operations on existing pools, checked here and passed by dRPC to an engine of this host | |
+//! | [`Pools`] | operations on existing pools, checked here and passed by dRPC to an engine of this host | the locks of renames |
 //! | [`PoolLifecycle`] | creating, extending and destroying pools | the lock that serialises them |
 //! | [`Checks`] | `dmg check` | the check that is under way |
 
@@ -24,6 +24,7 @@ mod pool;
 mod pool_ops;
 pub mod pool_size;
 mod relocate;
+mod rename;
 pub(crate) mod replace;
 mod retire;
 pub(crate) mod secret;
@@ -46,7 +47,7 @@ pub use system_ops::Members;
 pub struct Mgmt {
     server: Arc<Server>,
     members: Members,
-    pools: Pools,
+    pub(crate) pools: Pools,
     pub(crate) lifecycle: PoolLifecycle,
     checks: Checks,
 }

@@ -6,6 +6,7 @@
 
 use super::pool_ops::{Pools, label_of};
 use super::pool_size::{Place, Wish, per_rank};
+use super::rename::check_free;
 use crate::base::time::now_s;
 use crate::node::server::Server;
 use crate::system::member::MemberState;
@@ -87,7 +88,10 @@ impl PoolLifecycle {
             None => {}
         }
         let plan = self.plan(&self.server.system()?.state(), uuid, &request)?;
-        self.server.replica()?.commit(|_| Ok(Some(Change::AddPool(plan.pool.clone())))).await?;
+        let add = |state: &State| {
+            check_free(state, &plan.pool.label, uuid).map(|()| Some(Change::AddPool(plan.pool.clone())))
+        };
+        self.server.replica()?.commit(add).await?;
         request.uuid = uuid.to_string();
         request.sys = self.server.config.name.clone();
         request.ranks = plan.pool.ranks.clone();
@@ -195,10 +199,7 @@ impl PoolLifecycle {
         let label = label_of(&request.properties)
             .ok_or_else(|| Der::INVAL.err("pool create: the label is missing; a pool needs one"))?;
         check_label(label).map_err(|error| error.at("pool create"))?;
-        if let Some(other) = state.pool_by_label(label) {
-            let taken = Der::EXIST.err(format!("a pool with label {label:?} exists already ({})", other.uuid));
-            return Err(taken.or_remedy("choose another label"));
-        }
+        check_free(state, label, uuid)?;
         let ranks = choose_ranks(state, &request.ranks, request.num_ranks)?;
         self.check_redundancy(state, request, &ranks)?;
         let engine = self.server.config.engines.first().ok_or_else(|| Der::NO_SERVICE.err("no engines configured"))?;

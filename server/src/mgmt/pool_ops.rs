@@ -1,12 +1,12 @@
 //! Operations on a pool that exists: checked here, done by its service.
 
+use super::rename::RenameLocks;
 use crate::node::server::Server;
 use crate::system::properties;
-use crate::system::state::{Change, PoolService, PoolState, State};
-use daos_common::label::check_label;
+use crate::system::state::{PoolService, PoolState, State};
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
-use daos_proto::drpc::Method;
+use daos_proto::drpc::{Method, Ticket, Ticketed};
 use daos_proto::mgmt::system_cleanup_resp::CleanupResult;
 use daos_proto::mgmt::{
     AclResp, ContSetOwnerReq, DaosResp, DeleteAclReq, GetAclReq, ListContReq, ListContResp, ListPoolsReq,
@@ -17,7 +17,7 @@ use daos_proto::mgmt::{
     PoolSetPropResp, PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
 };
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What a query tells that doesn't say what it asks for: space, rebuild, ranks out of service (bits of `DAOS_PIB`).
 const ASK_USUAL: u64 = 1 | 1 << 1 | 1 << 3;
@@ -79,12 +79,13 @@ pub(super) const PROP_LABEL: u32 = 1;
 #[derive(Clone)]
 pub struct Pools {
     pub(super) server: Arc<Server>,
+    pub(super) renames: Arc<RenameLocks>,
 }
 
 impl Pools {
     /// On `server`.
     pub fn new(server: Arc<Server>) -> Pools {
-        Pools { server }
+        Pools { server, renames: Arc::default() }
     }
 
     /// Passes a request to the pool's service, with the pool's UUID and service ranks filled in.
@@ -93,16 +94,45 @@ impl Pools {
         method: Method,
         mut request: Q,
     ) -> Result<R> {
+        if is_reversible(method) {
+            return self.pass_on_in_order(method, request).await;
+        }
+        let ranks = self.address(&mut request)?;
+        self.ask_engine(&ranks, method, &request).await
+    }
+
+    /// As [`Pools::pass_on`], with a [`Ticket`]: no request that was passed on so before is carried out after this one.
+    pub(super) async fn pass_on_in_order<Q: PoolRequest, R: Message + Default>(
+        &self,
+        method: Method,
+        request: Q,
+    ) -> Result<R> {
+        let mut request = Ticketed { message: request, ticket: Some(Ticket::default()) };
+        let began = Instant::now();
+        while began.elapsed() < POOL_LIMIT {
+            // In each round: this host may have ceased to lead.
+            let ranks = self.address(&mut request.message)?;
+            let answer: Ticketed<R> = self.ask_engine(&ranks, method, &request).await?;
+            if answer.ticket.is_none() {
+                return Ok(answer.message);
+            }
+            request.ticket = answer.ticket;
+        }
+        Err(Der::TIMEDOUT
+            .err(format!("pool {}: other changes kept overtaking this one; try again", request.message.pool())))
+    }
+
+    /// Fills in the system, the pool's UUID and its service ranks, and returns those.
+    fn address(&self, request: &mut impl PoolRequest) -> Result<Vec<u32>> {
         let state = self.server.checked(request.system())?;
         self.refuse_while_checking()?;
-        let pool = state.ready_pool(request.pool())?.clone();
+        let pool = state.ready_pool(request.pool())?;
         *request.pool() = pool.uuid.to_string();
         *request.system() = self.server.config.name.clone();
         if request.service_ranks().is_empty() {
-            *request.service_ranks() = service_ranks(&state, &pool)?;
+            *request.service_ranks() = service_ranks(&state, pool)?;
         }
-        let ranks = request.service_ranks().clone();
-        self.ask_engine(&ranks, method, &request).await
+        Ok(request.service_ranks().clone())
     }
 
     /// Has an engine of this host carry out a call about a pool, best one of `ranks`; another one when that turns out to stand
@@ -214,23 +244,10 @@ impl Pools {
     /// # Errors
     /// As [`Pools::pool_query`]; `EXIST` for a label in use.
     pub async fn pool_set_prop(&self, request: PoolSetPropReq) -> Result<PoolSetPropResp> {
-        let state = self.server.checked(&request.sys)?;
-        let pool = state.ready_pool(&request.id)?.clone();
-        let label = label_of(&request.properties).map(str::to_string);
-        if let Some(label) = &label {
-            check_label(label).map_err(|error| error.at("pool set-prop"))?;
-            if let Some(other) = state.pool_by_label(label).filter(|other| other.uuid != pool.uuid) {
-                let taken = Der::EXIST.err(format!("a pool with label {label:?} exists already ({})", other.uuid));
-                return Err(taken.or_remedy("choose another label"));
-            }
+        match label_of(&request.properties).map(str::to_owned) {
+            Some(label) => self.rename(request, &label).await,
+            None => self.pass_on(Method::PoolSetProp, request).await,
         }
-        let response: PoolSetPropResp = self.pass_on(Method::PoolSetProp, request).await?;
-        if let (0, Some(label)) = (response.status, label) {
-            let system = self.server.replica()?;
-            let renamed = |known: &PoolService| PoolService { label: label.clone(), ..known.clone() };
-            system.commit(|state| Ok(state.pools.get(&pool.uuid).map(renamed).map(Change::UpdatePool))).await?;
-        }
-        Ok(response)
     }
 
     /// Reads properties.
@@ -330,6 +347,23 @@ impl Pools {
     pub async fn cont_set_owner(&self, request: ContSetOwnerReq) -> Result<DaosResp> {
         self.pass_on(Method::ContSetOwner, request).await
     }
+}
+
+/// Whether it is a change that another can take back, so that their order matters.
+fn is_reversible(method: Method) -> bool {
+    matches!(
+        method,
+        Method::PoolSetProp
+            | Method::PoolOverwriteAcl
+            | Method::PoolUpdateAcl
+            | Method::PoolDeleteAcl
+            | Method::ContSetOwner
+            | Method::PoolExclude
+            | Method::PoolDrain
+            | Method::PoolReint
+            | Method::PoolRebuildStart
+            | Method::PoolRebuildStop
+    )
 }
 
 /// What engines mean when they refuse to start or stop a rebuild.

@@ -121,10 +121,7 @@ impl MgmtSvc for Mgmt {
     }
 
     async fn pool_set_prop(&self, request: Request<PoolSetPropReq>) -> Result<Response<PoolSetPropResp>, Status> {
-        // A new label is stored twice: by the pool's service, and in the system's database.
-        self.answer(
-            self.detached(request, |this, request| async move { this.pools.pool_set_prop(request).await }).await,
-        )
+        self.answer(self.pools.pool_set_prop(request.into_inner()).await)
     }
 
     async fn pool_get_prop(&self, request: Request<PoolGetPropReq>) -> Result<Response<PoolGetPropResp>, Status> {

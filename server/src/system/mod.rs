@@ -283,6 +283,9 @@ mod tests {
         let ready = PoolService { state: PoolState::Ready, ..pool(1, "a") };
         state.apply(&Change::UpdatePool(ready)).unwrap();
         assert_eq!(state.ready_pool(&Uuid::from_u128(1).to_string()).unwrap().label, "a");
+        let digits = "0123456789abcdef".repeat(2);
+        state.apply(&Change::AddPool(pool(2, &digits))).unwrap();
+        assert_eq!(state.find_pool(&digits).unwrap().uuid, Uuid::from_u128(2));
         assert_eq!(state.find_pool("b").unwrap_err().code(), Der::NONEXIST);
     }
 

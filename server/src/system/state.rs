@@ -221,10 +221,8 @@ impl State {
         if id.is_empty() {
             return Err(Der::INVAL.err("no pool is named; give its label or UUID"));
         }
-        let found = match Uuid::parse_str(id) {
-            Ok(uuid) => self.pools.get(&uuid),
-            Err(_) => self.pool_by_label(id),
-        };
+        // A label may be a UUID in a form other than the usual one, such as 32 hex digits.
+        let found = self.pool_by_label(id).or_else(|| self.pools.get(&Uuid::parse_str(id).ok()?));
         found.ok_or_else(|| {
             Der::NONEXIST
                 .err(format!("pool {id:?} doesn't exist in system {:?}", self.system))

@@ -1,0 +1,116 @@
+//! Renaming a pool. Its label is stored twice: by the pool service, and in the system database.
+//!
+//! The new label is first reserved in the database, then set in the pool service, then made the pool's in the database. A reservation that
+//! a caller or a leader has left behind is settled by what the pool service says.
+
+use super::pool_ops::{PROP_LABEL, Pools, label_of};
+use crate::base::reason;
+use crate::system::state::{Change, PoolService, State};
+use daos_common::label::check_label;
+use daos_common::{Der, Result};
+use daos_proto::drpc::Method;
+use daos_proto::mgmt::{PoolGetPropReq, PoolGetPropResp, PoolProperty, PoolSetPropReq, PoolSetPropResp};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use uuid::Uuid;
+
+/// A reservation is a hidden property of the system, which older replicas keep too: this and the pool's UUID.
+const RESERVATION: &str = "pool_rename.";
+
+/// A lock for each pool that is being renamed.
+#[derive(Default)]
+pub(super) struct RenameLocks(Mutex<BTreeMap<Uuid, Weak<tokio::sync::Mutex<()>>>>);
+
+impl RenameLocks {
+    fn of(&self, pool: Uuid) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let lock = locks.get(&pool).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(pool, Arc::downgrade(&lock));
+        lock
+    }
+}
+
+impl Pools {
+    /// Sets properties among which is the label.
+    pub(super) async fn rename(&self, mut request: PoolSetPropReq, label: &str) -> Result<PoolSetPropResp> {
+        let pool = self.server.checked(&request.sys)?.ready_pool(&request.id)?.uuid;
+        request.id = pool.to_string();
+        check_label(label).map_err(|error| error.at("pool set-prop"))?;
+        self.refuse_while_checking()?;
+        let lock = self.renames.of(pool);
+        let _one_at_a_time = lock.lock().await;
+        self.settle_rename(pool).await?;
+        let reserve = |state: &State| check_free(state, label, pool).map(|()| Some(reservation(pool, label)));
+        self.server.replica()?.commit(reserve).await?;
+        let response: PoolSetPropResp = self.pass_on(Method::PoolSetProp, request).await?;
+        if response.status == 0 {
+            self.end_rename(pool, Some(label)).await?;
+        } else if let Err(error) = self.settle_rename(pool).await {
+            tracing::debug!("pool {pool}: label {label:?} stays reserved for now: {error}");
+        }
+        Ok(response)
+    }
+
+    /// Settles the renames that nobody is working on.
+    pub async fn finish_renames(&self) {
+        let Ok(state) = self.server.system().map(|system| system.state()) else { return };
+        let finish = async |pool: Uuid| {
+            let lock = self.renames.of(pool);
+            if let Ok(_one_at_a_time) = lock.try_lock()
+                && let Err(error) = self.settle_rename(pool).await
+            {
+                tracing::debug!("pool {pool}: its rename isn't settled yet: {error}");
+            }
+        };
+        let pools: Vec<Uuid> = reservations(&state).map(|(pool, _)| pool).collect();
+        futures_util::future::join_all(pools.into_iter().map(finish)).await;
+    }
+
+    async fn settle_rename(&self, pool: Uuid) -> Result<()> {
+        let state = self.server.system()?.state();
+        let Some((_, reserved)) = reservations(&state).find(|(other, _)| *other == pool) else { return Ok(()) };
+        if !state.pools.contains_key(&pool) {
+            return self.end_rename(pool, None).await;
+        }
+        let properties = vec![PoolProperty { number: PROP_LABEL, value: None }];
+        let request = PoolGetPropReq { id: pool.to_string(), properties, ..Default::default() };
+        // With a ticket, so that the rename can't arrive after the answer.
+        let answer: PoolGetPropResp = self.pass_on_in_order(Method::PoolGetProp, request).await?;
+        reason::of_status(answer.status, "reading the pool's label")?;
+        self.end_rename(pool, label_of(&answer.properties).filter(|label| *label == reserved)).await
+    }
+
+    /// Gives the pool its new label, if it has got one, and ends the reservation.
+    async fn end_rename(&self, pool: Uuid, label: Option<&str>) -> Result<()> {
+        let system = self.server.replica()?;
+        if let Some(label) = label {
+            let renamed = |known: &PoolService| PoolService { label: label.to_owned(), ..known.clone() };
+            system.commit(|state| Ok(state.pools.get(&pool).map(renamed).map(Change::UpdatePool))).await?;
+        }
+        system.commit(|_| Ok(Some(reservation(pool, "")))).await.map(drop)
+    }
+}
+
+/// # Errors
+/// `EXIST`: another pool than `pool` has the label, or is getting it.
+pub(super) fn check_free(state: &State, label: &str, pool: Uuid) -> Result<()> {
+    let holders = state.pools.values().map(|it| (it.uuid, it.label.as_str())).chain(reservations(state));
+    let mut others = holders.filter(|(other, _)| *other != pool && state.pools.contains_key(other));
+    let Some((other, _)) = others.find(|(_, taken)| *taken == label) else { return Ok(()) };
+    let taken = match state.pool_by_label(label) {
+        Some(_) => format!("a pool with label {label:?} exists already ({other})"),
+        None => format!("pool {other} is being renamed to {label:?}"),
+    };
+    Err(Der::EXIST.err(taken).or_remedy("choose another label"))
+}
+
+fn reservations(state: &State) -> impl Iterator<Item = (Uuid, &str)> {
+    let pool_of = |key: &str| Uuid::parse_str(key.strip_prefix(RESERVATION)?).ok();
+    state.properties.iter().filter_map(move |(key, label)| Some((pool_of(key)?, label.as_str())))
+}
+
+/// An empty label ends it.
+fn reservation(pool: Uuid, label: &str) -> Change {
+    Change::SetProperties([(format!("{RESERVATION}{pool}"), label.to_owned())].into())
+}
