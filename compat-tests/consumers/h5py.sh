@@ -2,6 +2,7 @@
 # h5py.sh STAGE CONNECTOR: conda-forge's h5py on HDF5's DAOS connector through daos_hdf5, on a throw-away system: the commands of
 # docs/hdf5.md as they stand, the checks of vol_h5py.py in a local directory, some of them on a mount and without paths,
 # h5py_launcher.py, h5py's own tests, and the differential test: SEEDS seeds (2000) from FIRST, and VALGRIND_SEEDS (50) under valgrind.
+# A few seeds also run on replicated and on erasure-coded objects.
 # CONNECTOR is the connector's library, or the directory that it was built or installed in.
 . "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
@@ -13,6 +14,11 @@ if [ "${3:-}" != --inside ]; then
     "$here/../../scripts/install.sh" fuse3 valgrind
     PATH=$python/bin:$PATH "$stage/bin/daos_server" dev --engines 3 --targets 1 --size 256M --data-size 0 -- \
         daos_hdf5 --connector "$connector" python3 "$here/h5py_redundancy.py"
+    for class in RP_2G1 EC_2P1G1; do
+        PATH=$python/bin:$PATH PYTHONPATH=$here PYTHONDONTWRITEBYTECODE=1 HDF5_DAOS_FILE_PROP="rd_fac:1;rd_lvl:rank" HDF5_DAOS_OBJ_CLASS=$class \
+            "$stage/bin/daos_server" dev --engines 3 --targets 1 --size 512M --data-size 0 -- \
+            daos_hdf5 --connector "$connector" python3 -m vol_differential --first "${FIRST:-1}" --seeds 25
+    done
     PATH=$python/bin:$PATH "$stage/bin/daos_server" dev --pool tank --size 256M --data-size 0 -- \
         daos_hdf5 --connector "$connector" python3 "$here/h5py_full_pool.py"
     exec "$stage/bin/daos_server" dev --pool tank --cont box --data-size 0 -- "$0" "$stage" "$connector" --inside "$python"

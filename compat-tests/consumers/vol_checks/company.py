@@ -319,3 +319,27 @@ def ranks_share_a_file(path):
         expect((list(f["a/b"]), f["a/b/w/again"] == f["a/b/w/moved"]), (["a", "w"], True))
     # The root group, the object of blobs, four groups and two datasets.
     expect(count_objects(path), 8)
+
+
+@daos_check
+def attributes_that_are_replaced_at_once(path):
+    """A writer's new attribute has its own type and shape: with another's, HDF5 would read beyond the writer's buffer."""
+
+    def create(length):
+        with h5py.File(path, "r+") as f:
+            for _ in range(400):
+                try:
+                    created = h5py.h5a.create(f.id, b"a", h5py.h5t.NATIVE_INT8, h5py.h5s.create_simple((length,)))
+                    expect(created.shape, (length,))
+                    created.close()
+                    h5py.h5a.delete(f.id, b"a")
+                except (KeyError, OSError, RuntimeError) as error:
+                    expect("attribute" in str(error), True)
+
+    h5py.File(path, "w").close()
+    writers = [multiprocessing.get_context("fork").Process(target=create, args=[length]) for length in (1, 2, 3)]
+    for writer in writers:
+        writer.start()
+    for writer in writers:
+        writer.join()
+    expect([writer.exitcode for writer in writers], [0] * 3)

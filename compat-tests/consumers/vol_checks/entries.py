@@ -136,6 +136,10 @@ def native_bytes_replace_a_file(path):
     expect((opened.stdout, "truncate -s 0" in opened.stderr), ("2\n", True))
     os.truncate(path, 0)
     expect(read(path), 1)
+    shutil.copyfile(path + "-native", path)
+    os.removexattr(path, "user.daos")
+    opened = subprocess.run(command("print(h5py.File(path)['x'][()])", path), capture_output=True, text=True, check=True)
+    expect((opened.stdout, "truncate -s 0" in opened.stderr), ("2\n", False))
     for driver in ("core", "stdio"):
         write(path, 1)
         refused(lambda driver=driver: h5py.File(path, "r+", driver=driver), "open it without a driver")

@@ -172,7 +172,19 @@ class Drawer:
         # A native file looks for an existing name below the target group, also if the path is absolute.
         to = 0 if new.startswith("/") else to
         options = {"shallow": self.maybe(0.2), "without_attrs": self.maybe(0.2)}
+        # It also fails where a soft link leads to the target's group.
+        if self.passes_soft_link(to, new):
+            return None
         return lambda side: side.item(at).copy(old, side.item(to), new, **options)
+
+    def passes_soft_link(self, at, path):
+        group = self.native.item(at)
+        for name in [name for name in path.split("/")[:-1] if name not in ("", ".")]:
+            if isinstance(group.get(name, getlink=True), h5py.SoftLink):
+                return True
+            if not isinstance(group := group.get(name), h5py.Group):
+                break
+        return False
 
     def look(self):
         at = self.handle()

@@ -69,8 +69,23 @@ impl Owner {
 
     fn open(self, name: Vec<u8>, instance: u64) -> Outcome<Item> {
         let item = self.open_item(&name)?;
+        Ok(self.adopt(item, name, instance))
+    }
+
+    /// Another process may replace it before the connector reads its datatype and dataspace, which then don't fit the creator's buffer.
+    fn open_created(self, name: &[u8], instance: u64) -> Outcome<Item> {
+        let item = self.open_item(name)?;
+        if let Err(failure) = self.attribute(name).check(&mut self.file().store.latest(), instance) {
+            // SAFETY: it was just opened.
+            unsafe { (class().attribute_close)(item, default_dxpl(), null_mut()) };
+            return Err(failure);
+        }
+        Ok(self.adopt(item, name.into(), instance))
+    }
+
+    fn adopt(self, item: Item, name: Vec<u8>, instance: u64) -> Item {
         handles::add(item, Handle { attribute: Some(Arc::new(OpenAttribute { name, instance })), ..self.handle });
-        Ok(item)
+        item
     }
 
     fn instance(&self, name: &[u8]) -> Outcome<Option<Instance>> {
@@ -131,7 +146,7 @@ pub unsafe extern "C" fn create(
             return owner.open(name.into(), number);
         }
         let object = owner.handle.object;
-        let item = owner.open(name.into(), instance.number)?;
+        let item = owner.open_created(name, instance.number)?;
         file.shared(object, |shared| shared.incomplete_attributes.push(instance.number));
         Ok(item)
     })

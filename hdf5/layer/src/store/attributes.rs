@@ -76,6 +76,11 @@ impl Attribute<'_> {
         decode_instance(&view.get_many(self.object, ATTRIBUTES, &[self.key(DATASPACE), self.key(INSTANCE)])?)
     }
 
+    /// Fails unless it is still that instance.
+    pub fn check(self, view: &mut View, number: u64) -> Outcome<()> {
+        check_instance(self.instance(view)?, number).map(drop)
+    }
+
     /// It takes the place of one that isn't [visible](Instance::is_visible).
     pub fn create(self, view: &mut View, description: &Description, instance: Instance, own: &[u64]) -> Outcome<()> {
         match self.instance(view)? {
