@@ -90,6 +90,18 @@ def test_reader_with_a_used_stream(pool, posix, name, make):
         assert checkpoint.reader(name, sink) is sink
 
 
+def test_a_rename_keeps_the_old_checkpoint(pool, posix, name):
+    """Aim: what docs/ai.md advises."""
+    with Checkpoint(pool, posix, f"/{name}") as checkpoint:
+        with checkpoint.writer("latest.pt") as stream:
+            stream.write(b"the old one")
+        with checkpoint.writer("new.pt") as stream:
+            stream.write(b"new")
+        assert checkpoint.reader("latest.pt").read() == b"the old one"
+        fsspec.filesystem("daos").mv(f"{pool}/{posix}/{name}/new.pt", f"{pool}/{posix}/{name}/latest.pt")
+        assert checkpoint.reader("latest.pt").read() == b"new"
+
+
 def test_path_objects(pool, posix, samples, name):
     for kind in (Dataset, IterableDataset):
         assert kind(pool, posix, Path(samples)).objects == kind(pool, posix, samples).objects
