@@ -24,7 +24,7 @@
 extern "C" {
 #endif
 
-/** The environment variable of this name sets another limit at daos_init(); 0 lifts it. */
+/** Upstream's default. Here there is a limit only if the environment variable of this name sets one at daos_init(). */
 #define DAOS_ARRAY_LIST_IO_LIMIT	16384
 #define DAOS_ARRAY_RG_LEN_THD	16
 

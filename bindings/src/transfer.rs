@@ -134,6 +134,12 @@ impl<'a> Transfer<'a> {
         Ok(Transfer::new(&[sys::daos_range_t { rg_idx: offset, rg_len: bytes }][..usize::from(bytes > 0)], buffers))
     }
 
+    /// Whether the ranges, of bytes, are as long as the buffers.
+    pub fn fits_buffers(&self) -> bool {
+        let bytes = self.ranges.iter().try_fold(0u64, |bytes, range| bytes.checked_add(range.rg_len));
+        bytes.is_some() && bytes == self.buffers.bytes()
+    }
+
     /// Whether it asks for no bytes.
     pub fn is_empty(&self) -> bool {
         self.ranges.iter().all(|range| range.rg_len == 0)

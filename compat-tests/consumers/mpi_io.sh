@@ -84,6 +84,15 @@ by_driver() { # by_driver CONTAINER
     job "$1, daos: and a mount's path" I_MPI_FILESYSTEM=on "$1.0" --prefix "daos:$PWD/$1.1/" --without "${driver_lacks[@]}"
 }
 
+# Last, since it fills the pool.
+driver_faults() {
+    choose intel
+    env "${settings[@]}" PATH="$prefix/bin:$PATH" I_MPI_FILESYSTEM=on "DAOS_UNS_PREFIX=daos://$DAOS_POOL/plain" \
+        timeout 300 mpiexec -n 1 python3 "$here/mpi_driver.py" >log 2>&1 </dev/null || fail "mpi_driver.py: $(cat log)"
+    [ "$(grep -c 'non-blocking.*DER_NOSPACE' log)" = 1 ] || fail "dropped errors weren't reported once: $(cat log)"
+    echo "MPI-IO: the driver's faults are as documented"
+}
+
 if [ -z "${MPI_IO_HAS_SYSTEM:-}" ]; then
     [ -w /dev/fuse ] || { "$scripts/cannot-run.sh" "MPI-IO on mounts" "this machine has no /dev/fuse"; exit; }
     [ "$(uname -m)" = x86_64 ] || { "$scripts/cannot-run.sh" "MPI-IO on mounts" "interception and Intel MPI are for x86_64 only"; exit; }
@@ -112,4 +121,5 @@ for mpi; do
         [ "$mpi" != intel ] || by_driver $container
     done
 done
+[[ " $* " != *" intel "* ]] || driver_faults
 echo "MPI-IO: all passed"

@@ -241,6 +241,11 @@ pub(crate) fn use_errno(event: Event) {
     private(event).flags |= FLAG_ERRNO;
 }
 
+/// Whether it is that of a read or write of DFS.
+pub(crate) fn uses_errno(event: Event) -> bool {
+    private(event).flags & FLAG_ERRNO != 0
+}
+
 /// Adds a function to be called at completion.
 pub(crate) fn register(event: Event, function: daos_event_comp_cb_t, argument: *mut c_void) -> Result<()> {
     let function = function.ok_or_else(|| crate::c::null("callback"))?;
@@ -329,7 +334,7 @@ impl Completion {
     /// Completes the event; under the queue's lock. A parent that this was the last child of, as a barrier, is next.
     pub(crate) fn settle(self, running: &mut EventList, completed: &mut EventList) -> Option<Completion> {
         let (event, rc) = (self.event, self.rc);
-        let as_errno = private(event).flags & FLAG_ERRNO != 0;
+        let as_errno = uses_errno(event);
         let shown = match Der::from_number(rc) {
             Some(code) if as_errno => code.errno(),
             _ => rc,

@@ -4,7 +4,9 @@
 
 use daos_common::{Cause, Der, Error, Result};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::ffi::{CStr, CString, c_char, c_int};
+use std::sync::Mutex;
 
 /// What a failure was answered with, and why.
 struct Failure {
@@ -51,6 +53,16 @@ fn tell(error: &Error) {
         | Der::CSUM => tracing::error!("{error}"),
         Der::INVAL | Der::NO_PERM | Der::NOSPACE | Der::RF | Der::DATA_LOSS => tracing::warn!("{error}"),
         _ => tracing::debug!("{error}"),
+    }
+}
+
+/// Logs the first failure with each code of a non-blocking read or write of a file. ROMIO drops such errors, so this may be their only trace.
+pub(crate) fn tell_file_failure(error: &Error) {
+    static TOLD_CODES: Mutex<BTreeSet<c_int>> = Mutex::new(BTreeSet::new());
+    // Not waited for: after a fork it may stay locked.
+    let is_first = || TOLD_CODES.try_lock().is_ok_and(|mut codes| codes.insert(error.rc()));
+    if error.code() != Der::CANCELED && !IS_REPORTED.get() && is_first() {
+        tracing::error!("a non-blocking read or write of a file has failed (said once for each code): {error}");
     }
 }
 

@@ -13,7 +13,7 @@
 //! Events name their queue by its handle and hold nothing of it: a program may destroy a queue and forget its events.
 
 use crate::event::{self, Completion, Event, EventList};
-use crate::failure::answer;
+use crate::failure::{answer, tell_file_failure};
 use daos_client::runtime::handle::HandleTable;
 use daos_client::runtime::process;
 use daos_client::runtime::waiter::Waiter;
@@ -356,6 +356,11 @@ impl Lists {
 
     /// An operation has ended: its event completes, at once or, if there are callbacks, after them.
     fn complete(&self, event: Event, result: Result<()>) {
+        if let Err(error) = &result
+            && event::uses_errno(event)
+        {
+            tell_file_failure(error);
+        }
         self.end(Completion::new(event, answer(result)).with_last_reason());
     }
 

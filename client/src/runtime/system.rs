@@ -21,18 +21,16 @@ const MOVES_TIMEOUT: Duration = Duration::from_secs(1);
 const MOVES_INTERVAL: Duration = Duration::from_secs(1);
 /// The soft limit on descriptors that a client of a TCP fabric takes, as upstream's does.
 const TCP_DESCRIPTORS: u64 = 128 * 1024;
-/// Tiny ranges that one array call may have, unless `DAOS_ARRAY_LIST_IO_LIMIT` says otherwise.
-const LIST_IO_LIMIT: usize = 16 * 1024;
 
-/// The limit on tiny ranges that the environment asks for; 0 there lifts it.
+/// The limit on tiny ranges in one array call. Upstream has one by default, with which ROMIO's non-blocking calls silently do nothing.
 fn list_io_limit() -> usize {
-    let Ok(text) = std::env::var("DAOS_ARRAY_LIST_IO_LIMIT") else { return LIST_IO_LIMIT };
+    let Ok(text) = std::env::var("DAOS_ARRAY_LIST_IO_LIMIT") else { return usize::MAX };
     match text.trim().parse() {
         Ok(0) => usize::MAX,
         Ok(limit) => limit,
         Err(_) => {
-            tracing::warn!("DAOS_ARRAY_LIST_IO_LIMIT={text} is not a decimal number; the limit stays {LIST_IO_LIMIT}");
-            LIST_IO_LIMIT
+            tracing::warn!("DAOS_ARRAY_LIST_IO_LIMIT={text} is not a decimal number; there is no limit");
+            usize::MAX
         }
     }
 }

@@ -167,7 +167,8 @@ main(void)
 	check_close(pool, cont);
 
 	list_io("0", DAOS_ARRAY_LIST_IO_LIMIT + 1, 1, 0);
-	list_io("many", DAOS_ARRAY_LIST_IO_LIMIT + 1, 1, -DER_NOTSUPPORTED);
+	list_io("many", DAOS_ARRAY_LIST_IO_LIMIT + 1, 1, 0);
+	list_io("16384", DAOS_ARRAY_LIST_IO_LIMIT + 1, 1, -DER_NOTSUPPORTED);
 	list_io("10", 10, 1, 0);
 	list_io("10", 11, 1, -DER_NOTSUPPORTED);
 	list_io("10", 20, DAOS_ARRAY_RG_LEN_THD + 1, 0);

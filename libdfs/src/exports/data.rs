@@ -42,7 +42,7 @@ export! { Errno;
             not_null(read_size)?;
             not_null(sgl)?;
             // SAFETY: the caller's promise.
-            unsafe { read(mount(dfs)?, open_node(obj)?, Transfer::new(ranges_of(iod)?, Buffers::from_list(sgl)?), read_size, ev) }
+            unsafe { read(mount(dfs)?, open_node(obj)?, of_ranges(ranges_of(iod)?, Buffers::from_list(sgl)?)?, read_size, ev) }
         })
     }
 }
@@ -74,11 +74,16 @@ export! { Errno;
             not_null(sgl)?;
             // SAFETY: the caller's promise.
             unsafe {
-                let transfer = Transfer::new(ranges_of(iod)?, Buffers::from_list(sgl)?);
+                let transfer = of_ranges(ranges_of(iod)?, Buffers::from_list(sgl)?)?;
                 io::write(mount(dfs)?, open_node(obj)?, transfer, Event::from_raw(ev))
             }
         })
     }
+}
+
+/// Unequal lengths are refused here rather than through the event, whose error ROMIO doesn't read.
+fn of_ranges<'a>(ranges: &[sys::daos_range_t], buffers: Buffers<'a>) -> Result<Transfer<'a>> {
+    Some(Transfer::new(ranges, buffers)).filter(Transfer::fits_buffers).ok_or(Errno(libc::EINVAL))
 }
 
 /// Reads, and stores how many bytes: at once, or with an event before that completes.
