@@ -59,7 +59,8 @@ func (c *Client) run(ctx context.Context, s *search, request fields, result any)
 	if s.request, err = encode(s.method.request, request); err != nil {
 		return err
 	}
-	slots := c.slotsOf(s.method)
+	slots, leave := c.slotsOf(fmt.Sprint(s.method.path, " ", request["id"]))
+	defer leave()
 	if s.connection, err = slots.acquire(ctx); err != nil {
 		return s.ended(err, fmt.Sprintf("behind %d such requests of this client", requestsMax))
 	}
@@ -88,13 +89,22 @@ func (c *Client) run(ctx context.Context, s *search, request fields, result any)
 	return decode(s.method.reply, s.reply, result)
 }
 
-func (c *Client) slotsOf(method method) *slots {
+// slotsOf gives the slots of a key, and what to call when they aren't needed any more.
+func (c *Client) slotsOf(key string) (*slots, func()) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.slots[method.path] == nil {
-		c.slots[method.path] = newSlots()
+	if c.slots[key] == nil {
+		c.slots[key] = newSlots()
 	}
-	return c.slots[method.path]
+	found := c.slots[key]
+	found.users++
+	return found, func() {
+		c.mutex.Lock()
+		defer c.mutex.Unlock()
+		if found.users--; found.users == 0 {
+			delete(c.slots, key)
+		}
+	}
 }
 
 // current is the hosts, and the certificates as their files are now.

@@ -9,8 +9,11 @@ import "context"
 
 const requestsMax = 8
 
-// slots are those of one method, so that long creations don't hold up queries. No connection is kept unless a call waits for it.
+// slots are those of one method and pool, so that neither long creations nor a pool that stalls hold up other calls. No connection is
+// kept unless a call waits for it.
 type slots struct {
+	// Under the client's mutex.
+	users int
 	taken chan struct{}
 	// Unbuffered: it passes a slot, with its connection, to a call that waits.
 	handover chan *connection

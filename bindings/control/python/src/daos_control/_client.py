@@ -68,7 +68,7 @@ class Client:
         #: The last leader first.
         self._hosts = self._config.hosts()
         self._lock = threading.Lock()
-        self._slots: dict[Method, Slots] = {}
+        self._slots = Slots()
         self._stamps = [] if self._config.allow_insecure else stamps(self._config)
         self._certificates = None if self._config.allow_insecure else Certificates(self._config)
 
@@ -157,7 +157,7 @@ class Client:
         identity = self._resolve(pool, deadline_s)
         search = self._search(_DESTROY, id=identity, recursive=recursive, force=force)
         try:
-            self._run(search, _DESTROY, deadline_s)
+            self._run(search, _DESTROY, identity, deadline_s)
         except NotFoundError:
             # It was there a moment ago. A leader that is deposed in the middle answers with a redirect, and its successor finishes.
             if search.attempts == 1 or any(it.uuid == identity for it in self._call(_LIST, deadline_s).pools):
@@ -190,7 +190,7 @@ class Client:
         identity = self._resolve(pool, deadline_s)
         search = self._search(_DELETE_ACL, id=identity, principal=principal)
         try:
-            return convert(self._run(search, _DELETE_ACL, deadline_s).acl, Acl)
+            return convert(self._run(search, _DELETE_ACL, identity, deadline_s).acl, Acl)
         except NotFoundError:
             if not search.was_cut_off:
                 raise
@@ -213,7 +213,7 @@ class Client:
         raise failure(Code.NONEXIST, f'pool "{pool}" doesn\'t exist in system "{self._config.name}"; `dmg pool list` shows the pools')
 
     def _call(self, method: Method, deadline_s: float, **fields: Any) -> Any:
-        return self._run(self._search(method, **fields), method, deadline_s)
+        return self._run(self._search(method, **fields), method, fields.get("id", ""), deadline_s)
 
     def _search(self, method: Method, **fields: Any) -> Search:
         request = encode(method.request, {"sys": self._config.name, **fields})
@@ -225,18 +225,18 @@ class Client:
                     self._certificates = Certificates(self._config)
             return Search(method, request, self._hosts, self._certificates)
 
-    def _run(self, search: Search, method: Method, deadline_s: float) -> Any:
-        with self._lock:
-            slots = self._slots.setdefault(method, Slots())
+    def _run(self, search: Search, method: Method, pool: str, deadline_s: float) -> Any:
+        # Neither long creations nor a pool that stalls hold up other calls.
+        key = (method, pool)
         try:
-            search.connection = slots.acquire(deadline_s)
+            search.connection = self._slots.acquire(key, deadline_s)
         except TimeoutError:
             reason = f"behind {REQUESTS_MAX} such requests of this client"
             raise failure(Code.TIMEDOUT, f"{method.path}: timed out ({reason}); check the servers, or allow more time") from None
         try:
             reply = MESSAGES[method.reply].FromString(search.run(deadline_s))
         finally:
-            slots.release(search.connection)
+            self._slots.release(key, search.connection)
         if not method.any_host:
             with self._lock:
                 self._hosts = list(dict.fromkeys([search.host, *search.hosts]))
