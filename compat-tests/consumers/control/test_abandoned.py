@@ -3,13 +3,15 @@
 import contextlib
 import os
 import signal
+import subprocess
 import threading
+import time
 from collections.abc import Iterator
 
 import pytest
 from clients import Python
 from daos_control import Code, ControlError
-from launcher import wait_for
+from launcher import run, wait_for
 from servers import SMALL, System
 
 
@@ -60,3 +62,17 @@ def test_abandoned_grant(system: System, python: Python) -> None:
             resume.start()
         python("overwrite_pool_acl", pool="old", entries=["A::OWNER@:rw"])
         assert python("get_pool_acl", pool="old")["entries"] == ["A::OWNER@:rw"]
+
+
+def test_abandoned_reintegration(system: System, python: Python) -> None:
+    """It waits for its rank, which is excluded once more meanwhile."""
+    run("dmg system stop --force --ranks 2")
+    try:
+        run("dmg pool exclude old --ranks 2")
+        waiting = subprocess.Popen(["dmg", "pool", "reintegrate", "old", "--ranks", "2", "-o", system.config()])
+        time.sleep(1)
+        run("dmg pool exclude old --ranks 2")
+    finally:
+        run("dmg system start --ranks 2")
+    assert waiting.wait() != 0
+    assert python("query_pool", pool="old")["disabled_targets"] == 1

@@ -83,6 +83,7 @@ pub async fn reintegrate(
     let rank = Rank(request.rank);
     let map = pool.db.map();
     map.find_target(rank, 0)?;
+    let check_wanted = pool.tickets.until_removal(rank);
     until_known(&service, || service.cluster.check_up(rank)).await?;
     let (targets, in_map) = (count_targets(&service, &[rank]).await?.into_values().sum(), map.targets_of(rank).len());
     if (targets as usize) < in_map
@@ -108,7 +109,7 @@ pub async fn reintegrate(
         Ok(sizes)
     };
     let last_copy = if request.keep_last_copy { LastCopy::Keep } else { LastCopy::GiveUp };
-    pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, last_copy, sizes).await?;
+    pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, last_copy, sizes, check_wanted).await?;
     Ok(mgmt::PoolReintResp::default())
 }
 

@@ -293,6 +293,7 @@ async fn exclude(
     pool: Rc<PoolService>,
     request: mgmt::PoolExcludeReq,
 ) -> Result<mgmt::PoolExcludeResp> {
+    pool.tickets.note_removal(Rank(request.rank));
     pool.pool_map.exclude(&service.cluster, Rank(request.rank), &request.target_idx, request.force).await?;
     Ok(mgmt::PoolExcludeResp::default())
 }
@@ -302,6 +303,7 @@ async fn drain(
     pool: Rc<PoolService>,
     request: mgmt::PoolDrainReq,
 ) -> Result<mgmt::PoolDrainResp> {
+    pool.tickets.note_removal(Rank(request.rank));
     pool.pool_map.drain(&service.cluster, Rank(request.rank), &request.target_idx).await?;
     Ok(mgmt::PoolDrainResp::default())
 }

@@ -34,7 +34,7 @@ impl MapService {
     ///
     /// # Errors
     /// `NONEXIST`; `UNREACH`: the rank isn't there; `BUSY`: a target without a store isn't excluded; what is wrong with a device;
-    /// `RF`: a last copy is kept; `NOTLEADER`; `NOSPACE`.
+    /// `RF`: a last copy is kept; `NOTLEADER`; `NOSPACE`; that of `check_wanted`.
     pub async fn reintegrate(
         &self,
         cluster: &Rc<Cluster>,
@@ -42,7 +42,9 @@ impl MapService {
         targets: &[u32],
         last_copy: LastCopy,
         sizes: impl FnOnce() -> Result<TargetCreateRequest>,
+        check_wanted: impl Fn() -> Result<()>,
     ) -> Result<()> {
+        check_wanted()?;
         let mut ids = chosen(&self.db.map(), rank, targets)?;
         cluster.check_up(rank)?;
         if self.is_bare(cluster, rank).await {
@@ -70,6 +72,7 @@ impl MapService {
                 self.accept_store_loss(cluster, &old, StoreLoss::RolledBack, last_copy).await?;
             }
         }
+        check_wanted()?;
         self.forget_failed_drain(rank)?;
         let mut map = self.db.map();
         match map.want(&ids, Wanted::In)? {
