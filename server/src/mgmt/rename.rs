@@ -9,6 +9,7 @@ use crate::system::state::{Change, PoolService, State};
 use daos_common::label::check_label;
 use daos_common::{Der, Result};
 use daos_proto::drpc::Method;
+use daos_proto::mgmt::pool_property::Value;
 use daos_proto::mgmt::{PoolGetPropReq, PoolGetPropResp, PoolProperty, PoolSetPropReq, PoolSetPropResp};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -45,7 +46,8 @@ impl Pools {
         self.server.replica()?.commit(reserve).await?;
         let response: PoolSetPropResp = self.pass_on(Method::PoolSetProp, request).await?;
         if response.status == 0 {
-            self.end_rename(pool, Some(label)).await?;
+            self.adopt(pool, label).await?;
+            self.release(pool, label).await?;
         } else if let Err(error) = self.settle_rename(pool).await {
             tracing::debug!("pool {pool}: label {label:?} stays reserved for now: {error}");
         }
@@ -69,26 +71,44 @@ impl Pools {
 
     async fn settle_rename(&self, pool: Uuid) -> Result<()> {
         let state = self.server.system()?.state();
-        let Some((_, reserved)) = reservations(&state).find(|(other, _)| *other == pool) else { return Ok(()) };
-        if !state.pools.contains_key(&pool) {
-            return self.end_rename(pool, None).await;
+        let Some(reserved) = reserved_for(&state, pool) else { return Ok(()) };
+        let Some(known) = state.pools.get(&pool) else { return self.release(pool, reserved).await };
+        let label = |value| vec![PoolProperty { number: PROP_LABEL, value }];
+        // A leader of 0.3 ignores reservations, and may have given the label away.
+        if check_free(&state, reserved, pool).is_err() {
+            let properties = label(Some(Value::Strval(known.label.clone())));
+            let request = PoolSetPropReq { id: pool.to_string(), properties, ..Default::default() };
+            let answer: PoolSetPropResp = self.pass_on(Method::PoolSetProp, request).await?;
+            reason::of_status(answer.status, "restoring the pool's label")?;
+            return self.release(pool, reserved).await;
         }
-        let properties = vec![PoolProperty { number: PROP_LABEL, value: None }];
-        let request = PoolGetPropReq { id: pool.to_string(), properties, ..Default::default() };
+        let request = PoolGetPropReq { id: pool.to_string(), properties: label(None), ..Default::default() };
         // With a ticket, so that the rename can't arrive after the answer.
         let answer: PoolGetPropResp = self.pass_on_in_order(Method::PoolGetProp, request).await?;
         reason::of_status(answer.status, "reading the pool's label")?;
-        self.end_rename(pool, label_of(&answer.properties).filter(|label| *label == reserved)).await
+        if label_of(&answer.properties) == Some(reserved) {
+            self.adopt(pool, reserved).await?;
+        }
+        self.release(pool, reserved).await
     }
 
-    /// Gives the pool its new label, if it has got one, and ends the reservation.
-    async fn end_rename(&self, pool: Uuid, label: Option<&str>) -> Result<()> {
-        let system = self.server.replica()?;
-        if let Some(label) = label {
-            let renamed = |known: &PoolService| PoolService { label: label.to_owned(), ..known.clone() };
-            system.commit(|state| Ok(state.pools.get(&pool).map(renamed).map(Change::UpdatePool))).await?;
-        }
-        system.commit(|_| Ok(Some(reservation(pool, "")))).await.map(drop)
+    /// Makes a reserved label the pool's.
+    async fn adopt(&self, pool: Uuid, label: &str) -> Result<()> {
+        let adopt = |state: &State| {
+            let Some(known) = state.pools.get(&pool).filter(|known| known.label != label) else { return Ok(None) };
+            if reserved_for(state, pool) != Some(label) {
+                return Err(Der::AGAIN.err(format!("another leader has settled the rename of pool {pool}; try again")));
+            }
+            check_free(state, label, pool)?;
+            Ok(Some(Change::UpdatePool(PoolService { label: label.to_owned(), ..known.clone() })))
+        };
+        self.server.replica()?.commit(adopt).await.map(drop)
+    }
+
+    /// Ends a reservation, but not a later one that another leader has made.
+    async fn release(&self, pool: Uuid, label: &str) -> Result<()> {
+        let release = |state: &State| Ok((reserved_for(state, pool) == Some(label)).then(|| reservation(pool, "")));
+        self.server.replica()?.commit(release).await.map(drop)
     }
 }
 
@@ -108,6 +128,10 @@ pub(super) fn check_free(state: &State, label: &str, pool: Uuid) -> Result<()> {
 fn reservations(state: &State) -> impl Iterator<Item = (Uuid, &str)> {
     let pool_of = |key: &str| Uuid::parse_str(key.strip_prefix(RESERVATION)?).ok();
     state.properties.iter().filter_map(move |(key, label)| Some((pool_of(key)?, label.as_str())))
+}
+
+fn reserved_for(state: &State, pool: Uuid) -> Option<&str> {
+    state.properties.get(&format!("{RESERVATION}{pool}")).map(String::as_str)
 }
 
 /// An empty label ends it.

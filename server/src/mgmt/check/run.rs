@@ -244,7 +244,7 @@ impl Checks {
 
     /// A label, or one like it if another pool has that.
     fn free_label(&self, label: &str, pool: Uuid) -> String {
-        let is_taken = |state: Arc<State>| state.pool_by_label(label).is_some_and(|other| other.uuid != pool);
+        let is_taken = |state: Arc<State>| crate::mgmt::rename::check_free(&state, label, pool).is_err();
         let short = pool.simple().to_string().split_off(24);
         match label.is_empty() || self.server.system().is_ok_and(|system| is_taken(system.state())) {
             true if label.is_empty() => format!("pool-{short}"),
