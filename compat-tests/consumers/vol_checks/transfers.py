@@ -70,6 +70,24 @@ def sparse_native_datasets_are_copied(path):
             expect(f[x.name][:].tolist(), x[:].tolist())
 
 
+@check
+def huge_sparse_native_datasets_stay_sparse(path):
+    with h5py.File(path + "-native", "w", driver="stdio") as native, h5py.File(path, "w") as f:
+        x = native.create_dataset("x", (8, 10**10), "i8", chunks=(8, 1024), maxshape=(8, None))
+        x[:, 5000] = 7
+        native.copy(x, f)
+        expect(f["x"][0, 4999:5002].tolist(), [0, 7, 0])
+
+
+@daos_check
+def members_of_large_attributes_are_refused(path):
+    """Another writer's members would be overwritten with what they were before."""
+    with h5py.File(path, "w") as f:
+        f.attrs["x"] = np.ones(600_000, [("a", "i8"), ("b", "i8")])
+        refused(lambda: h5py.h5a.open(f.id, b"x").write(np.zeros(600_000, [("a", "i8")])), "write whole elements")
+        expect(f.attrs["x"][-1].tolist(), (1, 1))
+
+
 class Row(ctypes.Structure):
     _fields_ = (("number", ctypes.c_int64), ("text", ctypes.c_char_p))
 

@@ -123,9 +123,10 @@ fn few_written_chunks(
     shape: &[u64],
     limits: &[u64],
 ) -> Option<Option<Vec<(Vec<u64>, Vec<u64>)>>> {
-    // HDF5 (1.14.6) lists the chunks of a native dataset at wrong places if its only unlimited axis isn't the first.
+    // HDF5 (1.14.6) lists the chunks of a native dataset at wrong places if an extensible array indexes them, and its only
+    // unlimited axis isn't the first.
     let unlimited: Vec<usize> = (0..shape.len()).filter(|axis| limits[*axis] == u64::MAX).collect();
-    if matches!(unlimited[..], [axis] if axis > 0) && !hdf5::is_daos(dataset.0) {
+    if matches!(unlimited[..], [axis] if axis > 0) && !hdf5::is_daos(dataset.0) && may_have_extensible_array(dataset) {
         return Some(None);
     }
     let find = || {
@@ -142,6 +143,13 @@ fn few_written_chunks(
         Ok((starts.len() as u64 <= all / 2).then(|| starts.into_iter().filter_map(clipped).collect()))
     };
     find().map_err(|failure: Failure| errors::fail(Kind::Connector, "unable to copy object", &failure.text)).ok()
+}
+
+fn may_have_extensible_array(dataset: &Open) -> bool {
+    const H5D_CHUNK_IDX_EARRAY: c_int = 4;
+    let mut index = H5D_CHUNK_IDX_EARRAY;
+    // SAFETY: HDF5 checks IDs.
+    unsafe { hdf5::H5Dget_chunk_index_type(dataset.0, &mut index) < 0 || index == H5D_CHUNK_IDX_EARRAY }
 }
 
 /// Their first elements.

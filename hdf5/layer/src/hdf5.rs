@@ -132,6 +132,7 @@ functions! {
     fn H5Aread(attribute: Id, datatype: Id, buffer: *mut c_void) -> Status;
     fn H5Awrite(attribute: Id, datatype: Id, buffer: *mut c_void) -> Status;
     fn H5Dchunk_iter(dataset: Id, dxpl: Id, visitor: ChunkVisitor, data: *mut c_void) -> Status;
+    fn H5Dget_chunk_index_type(dataset: Id, index: *mut c_int) -> Status;
     fn H5Dcreate2(at: Id, name: Name, datatype: Id, space: Id, lcpl: Id, dcpl: Id, dapl: Id) -> Id;
     fn H5Dcreate_anon(at: Id, datatype: Id, space: Id, dcpl: Id, dapl: Id) -> Id;
     fn H5Dgather(space: Id, from: *const c_void, datatype: Id, size: usize, to: *mut c_void, visitor: *mut c_void, data:

@@ -7,7 +7,7 @@ use crate::errors::{Failure, Kind, Outcome, called};
 use crate::handles::{self, Handle, OpenAttribute};
 use crate::hdf5::{self, Open};
 use crate::store::attributes::Attribute;
-use crate::store::{Value, View};
+use crate::store::{VALUE_BYTES_MAX, Value, View};
 use crate::types::{DEFAULT, Id, Status};
 use crate::vol::{Item, Request};
 use std::ffi::c_void;
@@ -105,8 +105,14 @@ pub unsafe extern "C" fn write(
         if transfer.count == 0 {
             return Ok(());
         }
+        let is_new = handle.shared(|shared| shared.incomplete_attributes.contains(&instance)) == Some(true);
+        // Members that stay are read in the transaction, which a large value is written outside of.
+        let is_partial = members::is_partial(memory_type, transfer.stored_type.0)?;
+        if is_partial && !is_new && transfer.count * transfer.stored_size > VALUE_BYTES_MAX {
+            let text = "single members of an attribute of more than 8 MiB can't be written: write whole elements";
+            return Err(Failure::new(Kind::Unsupported, text));
+        }
         let converted = |view: &mut View| {
-            let is_new = handle.shared(|shared| shared.incomplete_attributes.contains(&instance)) == Some(true);
             let mut background = if is_new { transfer.buffer() } else { transfer.stored(view)? };
             let mut bytes = transfer.buffer();
             bytes.as_mut_ptr().copy_from_nonoverlapping(memory.cast(), transfer.count * transfer.memory_size);
@@ -115,8 +121,6 @@ pub unsafe extern "C" fn write(
             Ok(Value::Array { record_bytes: transfer.stored_size, bytes })
         };
         let write = || {
-            // Members that stay are read in the transaction.
-            let is_partial = members::is_partial(memory_type, transfer.stored_type.0)?;
             let whole = (!is_partial).then(|| converted(&mut handle.file.store.latest())).transpose()?;
             handle.file.store.change(|view| {
                 let values = whole.clone().map_or_else(|| converted(view), Ok)?;

@@ -25,4 +25,4 @@ pub mod unlinked;
 mod view;
 
 pub use keys::Value;
-pub use view::{Store, View};
+pub use view::{Store, VALUE_BYTES_MAX, View};

@@ -17,7 +17,7 @@ use std::sync::{Mutex, PoisonError};
 /// The objects whose [`Tracking`] a store remembers.
 const TRACKING_CACHE_MAX: usize = 4096;
 /// A transaction is limited to 64 MiB, with all replicas. A longer value than this is written just before the commit, outside of it.
-const VALUE_BYTES_MAX: usize = 8 << 20;
+pub const VALUE_BYTES_MAX: usize = 8 << 20;
 
 /// The container of an open file.
 pub struct Store {
