@@ -99,7 +99,8 @@ impl Pool {
             true => capacity.next_power_of_two(),
             false => capacity.next_multiple_of(BLOCK as usize),
         };
-        let kept = self.shelves.borrow_mut().by_size.get_mut(shelf_of(capacity)).and_then(Vec::pop);
+        let take = || self.shelves.borrow_mut().by_size.get_mut(shelf_of(capacity)).and_then(Vec::pop);
+        let kept = (capacity <= KEPT_BUFFER_MAX).then(take).flatten();
         let region = kept.unwrap_or_else(|| Region::new(capacity));
         Buffer { region: Some(region), length: bytes, pool: Rc::clone(self) }
     }
@@ -239,6 +240,7 @@ mod tests {
         fresh.register(|_, _| Some(5));
         assert_eq!(fresh.place(), None, "the pool may yet free it");
         assert_eq!((pool.buffer(0).capacity(), pool.buffer(9 << 20).capacity()), (4096, 9 << 20));
+        assert_eq!(pool.buffer((8 << 20) + 8192).capacity(), (8 << 20) + 8192, "no shelf has such sizes");
         let many: Vec<Buffer> = (0..20).map(|_| pool.buffer(8 << 20)).collect();
         drop(many);
         assert!(pool.own() <= KEPT_BYTES_MAX);
