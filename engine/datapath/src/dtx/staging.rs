@@ -4,7 +4,6 @@
 //! of it is durable. What no part comes for is dropped with the next data from its client's slot, or after [`KEPT`].
 
 use super::anchor::Anchor;
-use crate::background::relief;
 use crate::io::arrival::Arrival;
 use crate::io::validate::{check_iods, check_regions};
 use crate::shard::pool_shard::PoolShard;
@@ -38,15 +37,9 @@ pub(super) async fn stage(target: &Rc<Target>, incoming: &Incoming) -> Result<Ve
     shard.opened(grant.cont)?.dtx.staging.drop_before(request.operation);
 
     let _held = target.budget.take(incoming.peer(), bytes).await;
-    let deadline = target.runtime.now() + relief::WRITE_TIMEOUT;
-    let relieve =
-        async || Box::pin(relief::relieve(target, &shard, shard.store()?.vos.needed_for(iods), deadline)).await;
-    let mut data = loop {
-        match shard.container(grant.cont)?.stage_summed(iods, sums) {
-            Err(full) if full.code() == Der::NOSPACE && relieve().await? => {}
-            outcome => break outcome?,
-        }
-    };
+    // Without space the data goes with the commit, which frees some. Aggregation from here would pass what the transaction has read, and so
+    // restart it and every later attempt.
+    let mut data = shard.container(grant.cont)?.stage_summed(iods, sums)?;
     let arrival = Arrival { target, store: shard.store()?, iods, sums: sums.filter(|_| grant.verify_updates) };
     let arrived = arrival.pull(incoming, &mut data, &request.regions).await;
     arrived.inspect_err(|error| target.counters.damaged_updates.add(u64::from(error.code() == Der::CSUM)))?;
