@@ -35,7 +35,7 @@ LAYERS = {
     ),
     "hdf5/layer/src": (
         "types vol loader random hdf5 errors libdaos fork ranks encodings selections datasets references store connector "
-        "handles beside_native callbacks objects links contents copy mounts entries files file_ids lookups maps plugin"
+        "handles beside_native callbacks objects links contents copy mounts entries drafts files file_ids lookups maps scales plugin"
     ),
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",

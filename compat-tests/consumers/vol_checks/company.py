@@ -343,3 +343,91 @@ def attributes_that_are_replaced_at_once(path):
     for writer in writers:
         writer.join()
     expect([writer.exitcode for writer in writers], [0] * 3)
+
+
+def at_once(work, count):
+    """The results of so many processes that begin together."""
+    context = multiprocessing.get_context("fork")
+    start, results = context.Barrier(count), context.SimpleQueue()
+
+    def run(number):
+        start.wait()
+        results.put(work(number))
+
+    workers = [context.Process(target=run, args=[number]) for number in range(count)]
+    for worker in workers:
+        worker.start()
+    for worker in workers:
+        worker.join()
+    expect([worker.exitcode for worker in workers], [0] * count)
+    return [results.get() for _ in workers]
+
+
+@daos_check
+def scales_are_attached_in_turn(path):
+    with h5py.File(path, "w") as f:
+        f.create_dataset("scale", data=[1, 2]).make_scale()
+        for number in range(18):
+            f[f"{number}"] = [1, 2]
+
+    def attach(first):
+        with h5py.File(path, "r+") as f:
+            for number in range(first, 18, 3):
+                f[f"{number}"].dims[0].attach_scale(f["scale"])
+
+    at_once(attach, 3)
+    with h5py.File(path) as f:
+        expect([h5py.h5ds.is_attached(f[f"{number}"].id, f["scale"].id, 0) for number in range(18)], [True] * 18)
+
+
+@daos_check
+def one_of_several_creators_wins(path):
+    def create(_number):
+        try:
+            with h5py.File(path, "x") as f:
+                return f.filename == f["/"].file.filename == path
+        except FileExistsError:
+            return False
+
+    expect(sorted(at_once(create, 4)), [False, False, False, True])
+    expect([name for name in os.listdir(os.path.dirname(path)) if name.startswith(".daos_hdf5")], [])
+
+
+@daos_check
+def truncation_keeps_owner_and_attributes(path):
+    h5py.File(path, "w").close()
+    os.setxattr(path, "user.note", b"kept")
+    owner = (5, 6) if os.getuid() == 0 else (os.getuid(), os.getgid())
+    os.chown(path, *owner)
+    h5py.File(path, "w").close()
+    expect((os.getxattr(path, "user.note"), os.stat(path).st_uid, os.stat(path).st_gid), (b"kept", *owner))
+    os.utime(path, (5, 5))
+    h5py.File(path, "r+").close()
+    expect(os.stat(path).st_mtime > 5, True)
+
+
+@daos_check
+def a_reader_beside_the_writer_sees_growth(path):
+    with h5py.File(path, "w") as f:
+        written = f.create_dataset("x", data=[1, 2], maxshape=(None,))
+        with h5py.File(path) as again:
+            read = again["x"]
+            expect(read[:].tolist(), [1, 2])
+            written.resize((3,))
+            expect(read[:].tolist(), [1, 2, 0])
+
+
+@daos_check
+def a_final_dot_names_no_link(path):
+    with h5py.File(path, "w") as f:
+        f["a/x"] = 1
+        for call in (lambda: f.__delitem__("a/."), lambda: f.move("a/./", "b"), lambda: f.__setitem__("c/.", 1)):
+            refused(call, "names no link")
+        expect((list(f), list(f["a/."])), (["a"], ["x"]))
+
+
+@daos_check
+def the_log_works_in_exit_handlers(path):
+    environment = {**os.environ, "D_LOG_MASK": "DEBUG"}
+    ended = subprocess.run(command("h5py.File(path, 'w')", path), env=environment, capture_output=True, text=True, check=True)
+    expect(("DEBUG" in ended.stderr, "panicked" in ended.stderr), (True, False))

@@ -96,13 +96,20 @@ impl Entry {
         }
     }
 
-    /// Stamps it anew. Who may write the container, but not the entry, goes on without.
+    /// Stamps it anew, and renews its time of modification. Who may write the container, but not the entry, goes on without.
     pub fn stamp(&self, origin: &Origin) {
+        self.stamp_for(origin, &self.path);
+        // SAFETY: a string; without times both become the present.
+        unsafe { libc::utimensat(libc::AT_FDCWD, c_path(&self.path).as_ptr(), std::ptr::null(), 0) };
+    }
+
+    /// With the canonical path that it is about to get.
+    pub fn stamp_for(&self, origin: &Origin, path: &Path) {
         let origin = if matches!(origin, Origin::Creator) { "created" } else { "adopted" };
         let generation = random_number();
         let Identity { mount, inode, birth } = &self.identity;
         let fields = format!("{origin} {mount} {inode} {birth} {generation} ");
-        let text = [fields.as_bytes(), self.path.as_os_str().as_bytes()].concat();
+        let text = [fields.as_bytes(), path.as_os_str().as_bytes()].concat();
         // SAFETY: strings, and a value of this size.
         unsafe { libc::setxattr(c_path(&self.path).as_ptr(), STAMP.as_ptr(), text.as_ptr().cast(), text.len(), 0) };
     }
@@ -141,6 +148,22 @@ impl Stamp {
 /// A path that has come from a C string or from the kernel.
 pub fn c_path(path: &Path) -> CString {
     CString::new(path.as_os_str().as_bytes()).unwrap_or_default()
+}
+
+/// Gives an entry the extended attributes of a file, but for those of an entry, as far as that is allowed.
+pub fn copy_attributes(from: &Path, to: &Path) {
+    let mut names = vec![0u8; 1 << 16];
+    // SAFETY: a string, and a buffer of this size.
+    let size = unsafe { libc::listxattr(c_path(from).as_ptr(), names.as_mut_ptr().cast(), names.len()) };
+    let names = names[..size.max(0) as usize].split_inclusive(|byte| *byte == 0);
+    for name in
+        names.filter_map(|name| CStr::from_bytes_with_nul(name).ok()).filter(|name| ![LINK, STAMP].contains(name))
+    {
+        if let Ok(Some(value)) = attribute(from, name) {
+            // SAFETY: strings, and a value of this size.
+            unsafe { libc::setxattr(c_path(to).as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), 0) };
+        }
+    }
 }
 
 fn attribute(path: &Path, name: &CStr) -> io::Result<Option<Vec<u8>>> {

@@ -13,11 +13,12 @@
 //!
 //! With the `mpio` driver only the first rank looks at the path, and tells the others.
 
+use crate::beside_native::H5VLobject;
+use crate::drafts::Draft;
 use crate::entries::{Entry, Origin, c_path};
 use crate::errors::{self, Failure, Kind, Outcome, called};
 use crate::hdf5::{self, CONNECTOR_NAME, Open};
 use crate::mounts::MountedDirectory;
-use crate::random::random_number;
 use crate::ranks::{Ranks, has_mpi_driver};
 use crate::types::{DEFAULT, H5F_ACC_RDWR, Id};
 use crate::vol::Name;
@@ -47,14 +48,6 @@ enum Found {
     Ordinary,
     /// No regular file, or no path at all: the connector's to judge.
     Other,
-}
-
-/// A file that is being truncated. It stays under another name until the new one exists, so that a refusal loses nothing.
-struct Replaced {
-    path: PathBuf,
-    aside: PathBuf,
-    /// Whether its container goes with it.
-    is_creator: bool,
 }
 
 #[unsafe(no_mangle)]
@@ -175,21 +168,20 @@ unsafe extern "C" fn H5Fcreate_async(
 
 fn create_container(name: &CStr, flags: c_uint, fcpl: Id, fapl: Id) -> Outcome<Id> {
     let ranks = ranks_of(fapl)?;
-    let (mut inherited, mut replaced) = (None, None);
+    let (mut inherited, mut draft) = (None, None);
     ranks.lead(|| {
         if has_entry(name) {
             inherited = with_inherited_redundancy(name, fcpl, fapl)?;
-            replaced = make_way(name, flags)?;
+            draft = begin_draft(name, flags)?;
         }
         Ok(())
     })?;
-    // The connector doesn't follow a symbolic link whose target is missing.
-    let target = replaced.as_ref().filter(|_| path(name).is_symlink()).map(|replaced| c_path(&replaced.path));
+    let hidden = draft.as_ref().map(|draft| c_path(&draft.hidden));
     let fcpl = inherited.as_ref().map_or(fcpl, |(fcpl, _)| fcpl.0);
     // SAFETY: a string; HDF5 checks IDs.
-    let file = unsafe { hdf5::H5Fcreate(target.as_deref().unwrap_or(name).as_ptr(), flags, fcpl, fapl) };
+    let file = unsafe { hdf5::H5Fcreate(hidden.as_deref().unwrap_or(name).as_ptr(), flags, fcpl, fapl) };
     if file < 0 {
-        hdf5::preserving_errors(|| replaced.into_iter().for_each(Replaced::restore));
+        hdf5::preserving_errors(|| draft.iter().for_each(Draft::discard));
         if is_bypassing() && cause_has(&["already exists"]) {
             return Err(errno(name, libc::EEXIST));
         }
@@ -202,14 +194,15 @@ fn create_container(name: &CStr, flags: c_uint, fcpl: Id, fapl: Id) -> Outcome<I
         hdf5::preserving_errors(|| drop(ranks));
         return Ok(file);
     }
-    _ = ranks.lead(|| {
-        if let Ok(Found::Link(entry)) = found(name) {
-            entry.stamp(&Origin::Creator);
-        }
-        replaced.into_iter().for_each(Replaced::remove);
-        Ok(())
-    });
-    Ok(file)
+    let file = Open(file);
+    let publish = |draft: &Draft| if flags & H5F_ACC_TRUNC == 0 { draft.publish() } else { draft.replace() };
+    if let Err(failure) = ranks.lead(|| draft.as_ref().map_or(Ok(()), publish).map_err(|error| failure(name, &error))) {
+        drop(file);
+        draft.iter().for_each(Draft::discard);
+        return Err(failure);
+    }
+    _ = handles::get(H5VLobject(file.0))?.file.name.set(name.into());
+    Ok(file.keep())
 }
 
 /// A copy of creation properties with the redundancy of the mount that the file is to be on, and the text that it points to. `None` if
@@ -226,7 +219,7 @@ fn with_inherited_redundancy(name: &CStr, fcpl: Id, fapl: Id) -> Outcome<Option<
     if is_given(&["rd_fac", "rf"]) || has_class || std::env::var_os("HDF5_DAOS_OBJ_CLASS").is_some() {
         return Ok(None);
     }
-    let Some(directory) = directory_of(name).canonicalize().ok().and_then(|it| MountedDirectory::at(&it)) else {
+    let Some(directory) = directory_of(path(name)).canonicalize().ok().and_then(|it| MountedDirectory::at(&it)) else {
         return Ok(None);
     };
     let mut properties = directory.inherited_properties().map_err(|failure| {
@@ -354,8 +347,8 @@ fn has_entry(name: &CStr) -> bool {
     !is_bypassing() && !name.to_bytes().starts_with(b"daos://")
 }
 
-fn directory_of(name: &CStr) -> &Path {
-    path(name).parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
 }
 
 fn found(name: &CStr) -> io::Result<Found> {
@@ -373,55 +366,36 @@ fn found(name: &CStr) -> io::Result<Found> {
     Ok(Entry::at(path(name))?.map_or(Found::Ordinary, |entry| Found::Link(entry.into())))
 }
 
-/// Prepares a path for a new file, which the connector creates only where nothing is.
-fn make_way(name: &CStr, flags: c_uint) -> Outcome<Option<Replaced>> {
+/// Checks that a file may be created at a path. `None` if something else than a file is there: the connector's to judge.
+fn begin_draft(name: &CStr, flags: c_uint) -> Outcome<Option<Draft>> {
     let refuse = |error| failure(name, &error);
-    let is_creator = match found(name) {
+    match found(name) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return directory_of(name).metadata().map(|_| None).map_err(refuse);
+            return new_path(path(name), flags).map(|path| Some(Draft::beside(path))).map_err(refuse);
         }
         Err(error) => return Err(refuse(error)),
         Ok(Found::Other) => return Ok(None),
         Ok(_) if flags & H5F_ACC_TRUNC == 0 => return Err(errno(name, libc::EEXIST)),
-        Ok(Found::Ordinary) => false,
+        Ok(Found::Ordinary) => {}
         Ok(Found::Link(entry)) => {
-            let origin = entry.origin();
             let opens = entry.file_number().map(handles::files_numbered).unwrap_or_default();
-            if !matches!(origin, Origin::Copy { .. }) && opens.iter().any(|file| file.fork_depth == fork::depth()) {
+            let is_copy = matches!(entry.origin(), Origin::Copy { .. });
+            if !is_copy && opens.iter().any(|file| file.fork_depth == fork::depth()) {
                 return Err(Failure::new(Kind::File, "unable to truncate a file which is already open"));
             }
-            // Its other hard links keep the container.
-            matches!(origin, Origin::Creator) && entry.links == 1
-        }
-    };
-    let path = writable(path(name)).and_then(|()| path(name).canonicalize()).map_err(refuse)?;
-    let aside = path.with_file_name(format!(".daos_hdf5-replaced-{:x}", random_number()));
-    fs::rename(&path, &aside).map_err(refuse)?;
-    Ok(Some(Replaced { path, aside, is_creator }))
-}
-
-impl Replaced {
-    fn restore(self) {
-        if let Err(error) = fs::rename(&self.aside, &self.path) {
-            errors::warn(&format!("{:?} is now {:?}, and can't be renamed back: {error}", self.path, self.aside));
         }
     }
+    let path = writable(path(name)).and_then(|()| path(name).canonicalize()).map_err(refuse)?;
+    Ok(Some(Draft::beside(path)))
+}
 
-    fn remove(self) {
-        if let Err(error) = fs::metadata(&self.aside).and_then(|old| fs::set_permissions(&self.path, old.permissions()))
-        {
-            errors::warn(&format!("{:?} doesn't keep its permissions: {error}", self.path));
-        }
-        // The connector leaves the entry if its container is gone already.
-        if self.is_creator {
-            // SAFETY: a string; HDF5 checks IDs.
-            errors::silently(|| unsafe { hdf5::H5Fdelete(c_path(&self.aside).as_ptr(), DEFAULT) });
-        }
-        if let Err(error) = fs::remove_file(&self.aside)
-            && error.kind() != ErrorKind::NotFound
-        {
-            errors::warn(&format!("the earlier {:?} stays as {:?}: {error}", self.path, self.aside));
-        }
+/// The canonical path of a file that doesn't exist. As by `open`, a dangling symbolic link is followed unless the creation is exclusive.
+fn new_path(path: &Path, flags: c_uint) -> io::Result<PathBuf> {
+    let directory = directory_of(path).canonicalize()?;
+    match fs::read_link(path) {
+        Ok(target) if flags & H5F_ACC_TRUNC != 0 => new_path(&directory.join(target), flags),
+        _ if path.as_os_str().as_bytes().ends_with(b"/") => Err(io::Error::from_raw_os_error(libc::EISDIR)),
+        _ => Ok(directory.join(path.file_name().ok_or_else(|| io::Error::from_raw_os_error(libc::ENOENT))?)),
     }
 }
 

@@ -25,6 +25,10 @@ pub struct File {
     pub fork_depth: u32,
     /// [`crate::fork::count`] when it was opened.
     pub forks: u32,
+    /// Its entry, opened with `O_PATH`.
+    pub entry: Option<std::os::fd::OwnedFd>,
+    /// Its name, if the connector knows it by that of a draft.
+    pub name: std::sync::OnceLock<std::ffi::CString>,
 }
 
 /// An open item of the connector.

@@ -39,15 +39,20 @@ impl Library {
 
 /// The paths of the loaded libraries that define `H5open`, in the order of loading.
 pub fn hdf5_libraries() -> Vec<CString> {
+    libraries_with(c"H5open")
+}
+
+/// Those of HDF5's libraries that define a symbol.
+pub fn libraries_with(symbol: &CStr) -> Vec<CString> {
     let mut paths: Vec<CString> = Vec::new();
     // SAFETY: `collect` takes this vector.
     unsafe { libc::dl_iterate_phdr(Some(collect), (&raw mut paths).cast()) };
-    paths.retain(|path| path.to_string_lossy().contains("libhdf5") && defines(path, c"H5open"));
+    paths.retain(|path| path.to_string_lossy().contains("libhdf5") && defines(path, symbol));
     paths
 }
 
 unsafe extern "C" fn collect(library: *mut libc::dl_phdr_info, _: usize, paths: *mut c_void) -> c_int {
-    // SAFETY: the loader's record, and the vector of `hdf5_libraries`.
+    // SAFETY: the loader's record, and the vector of `libraries_with`.
     unsafe { (*paths.cast::<Vec<CString>>()).push(CStr::from_ptr((*library).dlpi_name).into()) };
     0
 }

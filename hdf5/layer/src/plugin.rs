@@ -45,6 +45,7 @@ extern "C" fn H5PLget_plugin_info() -> *const Class {
     class.datatype_close = files::close_datatype;
     class.file_create = files::create;
     class.file_open = files::open;
+    class.file_get = files::get;
     class.file_specific = files::specific;
     class.file_close = files::close;
     class.group_create = objects::create_group;

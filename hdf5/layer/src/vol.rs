@@ -168,6 +168,8 @@ pub mod operation {
     pub const DATASET_FLUSH: c_int = 1;
     pub const DATASET_REFRESH: c_int = 2;
     pub const FILE_GET_FAPL: c_int = 1;
+    pub const FILE_GET_INTENT: c_int = 4;
+    pub const FILE_GET_NAME: c_int = 5;
     pub const FILE_REOPEN: c_int = 1;
     pub const GROUP_GET_INFO: c_int = 1;
     pub const LINK_CREATE_HARD: c_int = 0;
@@ -196,6 +198,14 @@ pub struct GetName {
     pub capacity: usize,
     pub buffer: *mut c_char,
     pub length: *mut usize,
+}
+
+/// `H5VL_file_get_name_args_t`.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct GetFileName {
+    pub kind: c_int,
+    pub name: GetName,
 }
 
 impl GetName {

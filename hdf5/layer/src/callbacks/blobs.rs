@@ -112,6 +112,16 @@ pub(super) unsafe extern "C" fn H5Tconvert(
     gathered.failure.map_or(status, |failure| errors::fail(failure.kind, "unable to store values", &failure.text))
 }
 
+/// Makes a call of the connector that may store blobs, and stores them afterwards: it crashes if that fails while it creates a dataset.
+pub(super) fn stored_after<T>(call: impl FnOnce() -> Outcome<T>) -> Outcome<(T, Outcome<()>)> {
+    let outer = GATHERED.replace(Some(Gathered::default()));
+    let made = call();
+    let mut gathered = GATHERED.replace(outer).unwrap_or_default();
+    let made = made?;
+    gathered.store();
+    Ok((made, gathered.failure.map_or(Ok(()), Err)))
+}
+
 impl Gathered {
     fn store(&mut self) {
         let blobs = std::mem::take(&mut self.blobs);

@@ -7,7 +7,7 @@
 //! An object without links is freed when nobody can have it open: no other process has the file open, and this one has no handle of it.
 //! That is tried after a link is deleted, after the last handle of such an object, and when the file is closed.
 
-use super::access::Temporary;
+use super::access::{Temporary, handle_of};
 use super::{item, status};
 use crate::connector::{self, class};
 use crate::errors::{self, Outcome, called, opened};
@@ -18,20 +18,60 @@ use crate::ranks::Ranks;
 use crate::store::format::ObjectKind;
 use crate::store::{Store, unlinked};
 use crate::types::{H5F_ACC_RDWR, Id, Status, id_type};
-use crate::vol::{self, Call, Item, Name, Request, operation};
-use std::ffi::{c_uint, c_void};
+use crate::vol::{self, Call, GetFileName, Item, Name, Request, operation};
+use std::ffi::{OsStr, c_uint, c_void};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::OpenOptionsExt;
 use std::ptr::null_mut;
+use std::sync::{Arc, OnceLock};
 
 pub unsafe extern "C" fn create(name: Name, flags: c_uint, fcpl: Id, fapl: Id, dxpl: Id, _: Request) -> Item {
     // SAFETY: the contract.
-    item(|| register(true, || opened(unsafe { (class().file_create)(name, flags, fcpl, fapl, dxpl, null_mut()) })))
+    item(|| unsafe {
+        register(true, || entry_at(name), || opened((class().file_create)(name, flags, fcpl, fapl, dxpl, null_mut())))
+    })
 }
 
 pub unsafe extern "C" fn open(name: Name, flags: c_uint, fapl: Id, dxpl: Id, _: Request) -> Item {
     // SAFETY: the contract.
     let open = || opened(unsafe { (class().file_open)(name, flags, fapl, dxpl, null_mut()) });
-    item(|| register(flags & H5F_ACC_RDWR != 0, open))
+    // SAFETY: the contract.
+    item(|| register(flags & H5F_ACC_RDWR != 0, || unsafe { entry_at(name) }, open))
+}
+
+/// # Safety
+/// The name is a string.
+unsafe fn entry_at(name: Name) -> Option<OwnedFd> {
+    // SAFETY: the caller's string.
+    let path = OsStr::from_bytes(unsafe { vol::bytes(name) });
+    let open = || std::fs::File::options().read(true).custom_flags(libc::O_PATH).open(path).ok();
+    std::env::var_os("HDF5_DAOS_BYPASS_DUNS").is_none().then(open).flatten().map(OwnedFd::from)
+}
+
+pub unsafe extern "C" fn get(item: Item, call: *mut Call, dxpl: Id, _: Request) -> Status {
+    // SAFETY: the contract.
+    unsafe {
+        let file = || handle_of(item).ok().map(|handle| handle.file);
+        if (*call).operation == operation::FILE_GET_NAME
+            && let Some(name) = file().as_ref().and_then(|file| file.name.get())
+        {
+            vol::arguments::<GetFileName>(call).name.answer(name.to_bytes());
+            return 0;
+        }
+        let status = (class().file_get)(item, call, dxpl, null_mut());
+        // The opens of a native file share their intent. h5py takes the shapes in a file that is only read for constant.
+        let is_written = |file: Arc<File>| {
+            handles::files_numbered(file.number)
+                .iter()
+                .any(|it| it.store.is_writable && it.fork_depth == file.fork_depth)
+        };
+        if (*call).operation == operation::FILE_GET_INTENT && status >= 0 && file().is_some_and(is_written) {
+            *vol::arguments::<*mut c_uint>(call) |= H5F_ACC_RDWR;
+        }
+        status
+    }
 }
 
 pub unsafe extern "C" fn specific(item: Item, call: *mut Call, dxpl: Id, _: Request) -> Status {
@@ -42,11 +82,22 @@ pub unsafe extern "C" fn specific(item: Item, call: *mut Call, dxpl: Id, _: Requ
             return pass_on();
         }
         let reopen = || called(pass_on()).map(|()| vol::arguments::<*mut Item>(call).read());
-        status(|| register(handles::get(item)?.file.store.is_writable, reopen).map(drop))
+        status(|| {
+            let first = handles::get(item)?.file;
+            let again = register(first.store.is_writable, || first.entry.as_ref()?.try_clone().ok(), reopen)?;
+            if let Some(name) = first.name.get() {
+                _ = handles::get(again)?.file.name.set(name.clone());
+            }
+            Ok(())
+        })
     }
 }
 
-fn register(is_writable: bool, open: impl FnOnce() -> Outcome<Item>) -> Outcome<Item> {
+fn register(
+    is_writable: bool,
+    entry: impl FnOnce() -> Option<OwnedFd>,
+    open: impl FnOnce() -> Outcome<Item>,
+) -> Outcome<Item> {
     // The root group's ID is the last that the connector generates.
     let (item, root) = connector::watching_ids(open)?;
     // SAFETY: the file is open.
@@ -61,6 +112,8 @@ fn register(is_writable: bool, open: impl FnOnce() -> Outcome<Item>) -> Outcome<
             ranks,
             fork_depth: fork::depth(),
             forks: fork::count(),
+            entry: entry(),
+            name: OnceLock::new(),
         })
     };
     // SAFETY: it is closed once.

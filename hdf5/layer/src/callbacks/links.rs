@@ -81,6 +81,7 @@ impl<'a> Destination<'a> {
     }
 
     fn find(&self, view: &mut View) -> Outcome<Vacancy<'a>> {
+        refuse_dot(self.address)?;
         let (place, link) = resolver(self.address.lapl)?.find_link(view, self.from.object, self.address.path)?;
         match (place.name, link, place.missing.first()) {
             (None, _, _) | (_, Some(_), _) => Err(Failure::new(Kind::Exists, "name already exists")),
@@ -214,6 +215,16 @@ fn normalised(path: &CStr) -> std::ffi::CString {
     std::ffi::CString::new(bytes).unwrap_or_default()
 }
 
+/// `a/.` names the group `a`, and not the link to it.
+fn refuse_dot(address: Address) -> Outcome<()> {
+    let mut parts = address.path.split(|&byte| byte == b'/').filter(|part| !part.is_empty());
+    let is_dot = parts.next_back() == Some(b".") && paths::components(address.path).next().is_some();
+    if is_dot && address.member.is_none() {
+        return Err(Failure::new(Kind::Missing, "a path that ends in \".\" names no link"));
+    }
+    Ok(())
+}
+
 pub(super) fn existing(view: &mut View, from: &Handle, address: Address) -> Outcome<Found> {
     if let Some((order, position)) = address.member {
         let group = paths::require_group(resolve_in(view, from, Address { member: None, ..address })?)?;
@@ -272,6 +283,7 @@ pub unsafe extern "C" fn relocate(
         let place = Destination::new(&from, (*new).address(), lcpl)?;
         from.file.ranks.writers(lapl)?.lead(|| {
             place.link(|view| {
+                refuse_dot((*old).address())?;
                 let Found { group, name, link } = existing(view, &source, (*old).address())?;
                 forget_listing(&from.file, group);
                 links::remove(view, group, &name).map(|()| link.target)
@@ -282,6 +294,7 @@ pub unsafe extern "C" fn relocate(
 
 pub(super) fn delete(from: &Handle, address: Address) -> Outcome<()> {
     let file = &from.file;
+    refuse_dot(address)?;
     let mut is_last_link = false;
     file.ranks.writers(address.lapl)?.lead(|| {
         file.store.change(|view| {

@@ -6,7 +6,7 @@
 
 use super::access::{self, Temporary, handle_of, open_item, resolve, resolver};
 use super::links::{Destination, discard};
-use super::{extents, item, status, visited};
+use super::{blobs, extents, item, status, visited};
 use crate::connector::{self, class};
 use crate::errors::{Failure, Kind, Outcome, opened};
 use crate::fork;
@@ -44,16 +44,15 @@ impl Creation {
         fork::check_may_create(file.fork_depth)?;
         let mut place = Destination::new(&from, Address::of_path(path, self.access), self.lcpl)?;
         self.properties.map_or(Ok(()), |properties| place.inherit_from(properties))?;
-        let (item, new) = connector::watching_ids(|| opened(create_anonymous()))?;
+        let ((item, new), stored) = blobs::stored_after(|| connector::watching_ids(|| opened(create_anonymous())))?;
         let (object, made) = (new.object, Temporary::new(item, ObjectKind::of(new.object)));
         let is_anonymous = self.name.is_null();
-        if !is_anonymous {
-            let target = |view: &mut View| {
-                unlinked::count_first_link(view, object);
-                Ok(Target::Hard(object))
-            };
-            file.ranks.writers(self.access)?.lead(|| place.link(target).inspect_err(|_| discard(file, object)))?;
-        }
+        let target = |view: &mut View| {
+            unlinked::count_first_link(view, object);
+            Ok(Target::Hard(object))
+        };
+        let link = || stored.and_then(|()| if is_anonymous { Ok(()) } else { place.link(target) });
+        file.ranks.writers(self.access)?.lead(|| link().inspect_err(|_| discard(file, object)))?;
         let path = access::joined(&from, path).filter(|_| !is_anonymous);
         handles::add(item, Handle { file: file.clone(), object, path, attribute: None });
         file.shared(object, |shared| shared.is_anonymous = is_anonymous);
