@@ -7,7 +7,7 @@ name=$1 dir=$(realpath -m "$2")
 here=$(realpath "$(dirname "$0")")
 variable=${name^^}_SOURCES
 given=${!variable:-}
-read -r _ path pinned < <(grep "^$name"$'\t' "$here/sources.tsv") || { echo "$name: scripts/sources.tsv pins no such source" >&2; exit 1; }
+read -r _ path pinned part < <(grep "^$name"$'\t' "$here/sources.tsv") || { echo "$name: scripts/sources.tsv pins no such source" >&2; exit 1; }
 
 fail() {
     echo "$name: $*" >&2
@@ -44,7 +44,8 @@ else
     [ "$(checksum "$archive")" = "$pinned" ] ||
         fail "$archive has the SHA-256 $(checksum "$archive"), not $pinned as ${path##*/} has." \
             "To build another release, unpack it and name its folder in $variable"
-    unpack() { tar -C "$dir.part" --strip-components=1 --no-same-owner -xf "$archive"; }
+    IFS=/ read -ra levels <<<"$part"
+    unpack() { tar -C "$dir.part" --strip-components=$((1 + ${#levels[@]})) --no-same-owner -xf "$archive" ${part:+--wildcards "*/$part/*"}; }
 fi
 # DIR exists only when it is complete.
 rm -rf "$dir" "$dir.part"
