@@ -310,7 +310,7 @@ impl Inner {
         if self.wake.fall_asleep() && !self.launched.is_due() {
             let started = Instant::now();
             let mut timeout = until.map(|at| at.saturating_duration_since(started));
-            if self.polled_only.get() {
+            if self.polled_only.get() || self.pollers.borrow().iter().any(|poller| poller.must_be_polled()) {
                 let nap = self.polled_sleep.get();
                 timeout = Some(timeout.map_or(nap, |timeout| timeout.min(nap)));
                 self.polled_sleep.set((nap * 2).min(POLLED_SLEEP_LONGEST));

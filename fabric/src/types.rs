@@ -72,6 +72,10 @@ pub trait Poller {
     fn is_awaited(&self) -> bool {
         false
     }
+    /// Whether one is due that won't make `fd` readable, so that the runtime sleeps only briefly.
+    fn must_be_polled(&self) -> bool {
+        false
+    }
 }
 
 /// What an endpoint has counted since it was opened.

@@ -2,6 +2,7 @@
 //!
 //! Used by the daemons, the tools, the fabric and the C libraries.
 
+pub mod huge_pages;
 pub mod interfaces;
 pub mod principals;
 pub mod users;
