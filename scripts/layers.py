@@ -50,7 +50,7 @@ LAYERS = {
     ),
     "engine/wal/src": "media stats superblock data log replay checkpoint keeper",
     "engine/blob/src": (
-        "command emulated health ioctl smart table format label spdk memory medium header shared discard ring "
+        "command emulated health ioctl smart table format label spdk_settings spdk memory medium header shared discard ring "
         "blob device copy"
     ),
     "libdaos/src": (

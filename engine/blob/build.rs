@@ -1,4 +1,4 @@
-//! With the feature `spdk`: bindings of what is used of SPDK (24.09 or later), found by pkg-config.
+//! With the feature `spdk`: bindings of what is used of SPDK, and its static libraries. pkg-config finds both.
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
@@ -8,38 +8,39 @@ fn main() {
 
 #[cfg(feature = "spdk")]
 mod spdk {
+    use std::collections::BTreeSet;
     use std::env;
-    use std::path::PathBuf;
+    use std::path::{Path, PathBuf};
     use std::process::Command;
 
-    const PACKAGES: [&str; 4] = ["spdk_event_bdev", "spdk_bdev_modules", "spdk_env_dpdk", "spdk_syslibs"];
+    const PACKAGES: [&str; 5] = ["spdk_bdev_nvme", "spdk_bdev_aio", "spdk_init", "spdk_env_dpdk", "spdk_syslibs"];
+    const HEADERS: [&str; 10] =
+        ["accel", "bdev", "env", "init", "log", "nvme", "module/bdev/nvme", "rpc", "thread", "version"];
+    /// Earlier releases can't flush an NVMe drive.
+    const VERSION_CHECK: &str = "#if SPDK_VERSION_MAJOR < 26\n#error \"DAOS needs SPDK 26.01 or later\"\n#endif\n";
+    const FUNCTIONS: &str = "vsnprintf|spdk_(log_open|env_(opts_init|init)|pci_addr_parse|dma_(zmalloc|free)|\
+        rpc_set_state|subsystem_load_config|(iobuf|accel|bdev|bdev_nvme)_(get_opts|set_opts|initialize)|\
+        thread_(lib_init_ext|create|poll|exit|is_exited|destroy)|(get|set)_thread|put_io_channel|\
+        nvme_(transport_id_parse|ctrlr_get_default_ctrlr_opts|ns_get_ctrlr|ctrlr_get_data)|\
+        bdev_nvme_(create|delete|admin_passthru|get_default_ctrlr_opts)|\
+        bdev_(open_ext|close|desc_get_bdev|get_io_channel|read|write|flush|unmap|free_io|has_write_cache|is_zoned|\
+        io_type_supported|get_(num_blocks|block_size|md_size|module_ctx)))";
+    const OPAQUE: &str =
+        "spdk_(bdev|bdev_io|bdev_desc|io_channel|thread|cpuset)|spdk_nvme_(cmd|ctrlr_data|ctrlr_opts|transport_id)";
 
     pub fn bind() {
-        println!("cargo:rerun-if-env-changed=PKG_CONFIG_PATH");
-        let flags = pkg_config(&["--cflags", "--libs"]);
-        for flag in &flags {
-            match flag.split_at(2.min(flag.len())) {
-                ("-L", folder) => println!("cargo:rustc-link-search=native={folder}"),
-                // Parts and drivers enter themselves in SPDK's lists when they are loaded; nothing names them.
-                ("-l", name) if name.starts_with("spdk_") => {
-                    println!("cargo:rustc-link-lib=static:+whole-archive,-bundle={name}");
-                }
-                ("-l", name) => println!("cargo:rustc-link-lib=dylib={name}"),
-                _ => {}
-            }
-        }
-        let functions = "spdk_(env_opts_init|env_init|dma_zmalloc|dma_free|subsystem_init|subsystem_load_config|thread_lib_init|\
-             thread_create|thread_poll|thread_exit|thread_is_exited|thread_destroy|set_thread|put_io_channel|bdev_open_ext|\
-             bdev_close|bdev_get_io_channel|bdev_read|bdev_write|bdev_flush|bdev_free_io|bdev_get_num_blocks|\
-             bdev_get_block_size|bdev_has_write_cache|bdev_desc_get_bdev|rpc_set_state)";
-        let headers = "#include <spdk/bdev.h>\n#include <spdk/env.h>\n#include <spdk/init.h>\n#include <spdk/rpc.h>\n#include <spdk/thread.h>\n";
+        let flags = pkg_config();
+        link(&flags);
+        let includes = HEADERS.map(|name| format!("#include <spdk/{name}.h>\n")).concat();
         let out_dir = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
         bindgen::Builder::default()
-            .header_contents("spdk.h", headers)
+            .header_contents("spdk.h", &(includes + VERSION_CHECK))
             .clang_args(flags.iter().filter(|flag| flag.starts_with("-I") || flag.starts_with("-D")))
-            .allowlist_function(functions)
+            .allowlist_function(FUNCTIONS)
             .allowlist_var("SPDK_RPC_RUNTIME")
-            .opaque_type("spdk_bdev|spdk_bdev_io|spdk_bdev_desc|spdk_io_channel|spdk_thread|spdk_cpuset|spdk_pci_addr")
+            .allowlist_type("spdk_log_level")
+            .opaque_type(OPAQUE)
+            .prepend_enum_name(false)
             .layout_tests(false)
             .generate_comments(false)
             .merge_extern_blocks(true)
@@ -49,10 +50,43 @@ mod spdk {
             .expect("the bindings are writable");
     }
 
-    fn pkg_config(args: &[&str]) -> Vec<String> {
-        let output = Command::new("pkg-config").args(args).args(PACKAGES).output().expect("pkg-config runs");
+    fn link(flags: &[String]) {
+        let directories: Vec<&str> = flags.iter().filter_map(|flag| flag.strip_prefix("-L")).collect();
+        directories.iter().for_each(|directory| println!("cargo:rustc-link-search=native={directory}"));
+        let mut seen = BTreeSet::new();
+        for flag in flags.iter().filter(|flag| seen.insert(*flag)) {
+            match flag.strip_prefix("-l") {
+                // Modules and drivers register themselves in constructors; nothing refers to them.
+                Some(name) if name.starts_with("spdk_") || name.starts_with("rte_") => {
+                    println!("cargo:rustc-link-lib=static:+whole-archive,-bundle={name}");
+                    let archives = directories.iter().map(|directory| format!("{directory}/lib{name}.a"));
+                    archives.filter(|it| Path::new(it).exists()).for_each(|it| println!("cargo:rerun-if-changed={it}"));
+                }
+                Some(name) => println!("cargo:rustc-link-lib={name}"),
+                // An SPDK that isn't installed names its own ISA-L by path.
+                None if flag.ends_with(".a") => {
+                    let (directory, file) = flag.rsplit_once('/').expect("the path of an archive is absolute");
+                    println!("cargo:rustc-link-search=native={directory}");
+                    println!("cargo:rustc-link-lib=static:-bundle,+verbatim={file}");
+                }
+                None => {}
+            }
+        }
+    }
+
+    fn pkg_config() -> Vec<String> {
+        let mut command = Command::new("pkg-config");
+        // The later one counts.
+        for name in ["PKG_CONFIG_PATH", "SPDK_PKG_CONFIG_PATH"] {
+            println!("cargo:rerun-if-env-changed={name}");
+            command.envs(env::var_os(name).map(|path| ("PKG_CONFIG_PATH", path)));
+        }
+        let output = command.args(["--static", "--cflags", "--libs"]).args(PACKAGES).output().expect("pkg-config runs");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "the feature spdk needs an installed SPDK (PKG_CONFIG_PATH names it): {said}");
+        assert!(
+            output.status.success(),
+            "the feature spdk needs SPDK; `make stage SPDK=1` finds or builds one: {said}"
+        );
         String::from_utf8_lossy(&output.stdout).split_whitespace().map(str::to_owned).collect()
     }
 }

@@ -10,7 +10,7 @@ use crate::memory::aligned;
 use crate::ring::Ring;
 use crate::shared::{Extents, FAULTY, Shared};
 use crate::table::{BlobId, Run, Table, allocate, clusters_of};
-use crate::{BLOCK, Smart, discard, ioctl};
+use crate::{BLOCK, Identity, Smart, discard};
 use daos_common::{Der, Error, Result};
 use std::fs::File;
 use std::path::Path;
@@ -163,20 +163,19 @@ impl Device {
     /// The SMART values of its controller. It blocks.
     ///
     /// # Errors
-    /// `NO_PERM`: the process lacks `CAP_SYS_ADMIN`; `NOTSUPPORTED`, `IO`: it is no NVMe device of the kernel.
+    /// `NO_PERM`: the process lacks `CAP_SYS_ADMIN`; `NOTSUPPORTED`, `IO`: it is no NVMe device.
     pub fn smart(&self) -> Result<Smart> {
-        let file = self.shared.medium.file().ok_or_else(|| Der::NOTSUPPORTED.err("SPDK drives the device"))?;
-        Ok(Smart::parse(&ioctl::smart_log(file)?))
+        Ok(Smart::parse(&self.shared.medium.smart_log()?))
+    }
+
+    /// What its controller is, if SPDK drives that.
+    pub fn identity(&self) -> Option<Identity> {
+        self.shared.medium.identity()
     }
 
     /// Whether it is marked faulty: it takes no more writes then, and what is on it is still read.
     pub fn is_faulty(&self) -> bool {
         self.shared.health.is_faulty()
-    }
-
-    /// Whether the completions of the device at a path wake nobody: who waits for them has to poll the ring.
-    pub fn must_be_polled(path: &Path) -> bool {
-        cfg!(feature = "spdk") && crate::medium::is_address(path)
     }
 
     /// Notes, until it is closed, that it is an older copy of itself: it lacks writes that were durable.
@@ -344,8 +343,8 @@ impl Device {
         self.shared.is_mapped.store(true, Ordering::Relaxed);
         let place =
             |run: &Run| (data_offset + u64::from(run.first) * cluster_bytes, u64::from(run.count) * cluster_bytes);
-        let no_file =
-            || self.error(Der::NOTSUPPORTED, "only files and block devices of the kernel can be memory".to_owned());
+        let remedy = "leave out --mem-ratio, or bind the drives with the role meta to the kernel's driver nvme";
+        let no_file = || self.error(Der::NOTSUPPORTED, format!("metadata can't be paged to a drive of SPDK; {remedy}"));
         let file = self.shared.medium.file().ok_or_else(no_file)?.try_clone()?;
         Ok(Some((file, runs.iter().map(place).collect())))
     }

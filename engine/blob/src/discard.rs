@@ -1,10 +1,9 @@
-//! Discards (TRIM) of free space on block devices. Files keep their space, since it is allocated for good.
+//! Discards (TRIM) of free space on block devices and drives of SPDK. Files keep their space, since it is allocated for good.
 //!
 //! A discard blocks, so each batch has a thread of its own. Clusters in no blob are discarded when a device is activated and when a blob is
 //! deleted, a step at a time while the table is fixed. Free space within a blob is discarded when its owner says so ([`crate::Blob::discard`]).
 
 use crate::health::Class;
-use crate::ioctl;
 use crate::shared::{Extents, Shared};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -61,12 +60,10 @@ impl Shared {
     }
 
     fn discard(&self, offset: u64, len: u64) {
-        let Some(file) =
-            self.medium.claim().filter(|_| self.discards.load(Ordering::Relaxed) && !self.health.is_faulty())
-        else {
+        if !self.discards.load(Ordering::Relaxed) || self.health.is_faulty() {
             return;
-        };
-        if let Err(error) = self.watched(Class::Background, |_| Ok(ioctl::discard(&file, offset, len)?)) {
+        }
+        if let Err(error) = self.watched(Class::Background, |medium| Ok(medium.discard(offset, len)?)) {
             self.discards.store(false, Ordering::Relaxed);
             tracing::info!("{}: free space is not discarded: {error}", self.path.display());
         }

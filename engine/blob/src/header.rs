@@ -19,7 +19,7 @@ pub(crate) const PROBE: u64 = 4 * BLOCK;
 const BLANK_CHECK_BYTES: usize = 1 << 20;
 
 /// What a device holds.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub enum Content {
     /// Its beginning is all zeros, but for what an interrupted format left.
     Blank {
@@ -31,7 +31,7 @@ pub enum Content {
 }
 
 /// The header of a formatted device.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Formatted {
     /// From its superblock.
     pub uuid: Uuid,
@@ -61,6 +61,16 @@ pub fn inspect(path: &Path) -> Result<Content> {
         blobs: read_tables(&medium, &superblock)?.blobs.into_keys().collect(),
         bytes: superblock.clusters * superblock.cluster_bytes,
     }))
+}
+
+/// Makes a device blank, durably, whatever it holds.
+///
+/// # Errors
+/// `NONEXIST`; `BUSY`; `IO`.
+pub fn blank(path: &Path) -> Result<()> {
+    let medium = Medium::open(path, Access::Exclusive)?;
+    medium.lock()?;
+    medium.write(&aligned(BLANK_CHECK_BYTES), 0).and_then(|()| medium.sync())
 }
 
 pub(crate) fn read_label(medium: &Medium, device: Uuid) -> Result<Option<Label>> {

@@ -107,7 +107,7 @@ impl Roles {
 }
 
 /// The identity of a device.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Label {
     /// Name of the system; 256 bytes of it are stored.
     pub system: String,

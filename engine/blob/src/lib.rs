@@ -1,4 +1,4 @@
-//! The data tier: large values on files and block devices, with O_DIRECT, through io_uring or a thread pool.
+//! The data tier: large values on files and block devices, with O_DIRECT, through io_uring or a thread pool; or on drives of SPDK.
 //!
 //! A [`Device`] (bdev class `file`, `kdev` or `nvme`) holds blobs, each one target's shard of one pool. The service thread
 //! makes and deletes blobs; each target thread opens its blob with its own [`Ring`] and moves bytes. Called by the
@@ -47,22 +47,31 @@ mod smart;
 #[cfg(feature = "spdk")]
 #[allow(unsafe_code)]
 mod spdk;
+mod spdk_settings;
 mod table;
 
 pub use blob::Blob;
 pub use copy::BlobCopy;
 pub use device::{Device, Places};
 pub use discard::Discarding;
-pub use header::{Content, Formatted, inspect};
+pub use header::{Content, Formatted, blank, inspect};
 pub use health::Errors;
 pub use label::{Label, Roles, Targets};
+pub use medium::is_spdk_address;
 pub use memory::Buffer;
 pub use ring::{Ring, Timer, Turn, intercept};
-pub use smart::Smart;
+pub use smart::{Identity, Smart};
+pub use spdk_settings::{IobufCounts, SpdkSettings};
 pub use table::{BlobId, Kind};
 
 /// Unit of O_DIRECT: offsets, lengths and addresses are multiples of this many bytes.
 pub const BLOCK: u64 = 4096;
+
+/// Has a bus error end the process although SPDK is linked. To be called before any file is mapped.
+pub fn guard_bus_errors() {
+    #[cfg(feature = "spdk")]
+    spdk::guard_bus_errors();
+}
 
 #[cfg(test)]
 mod tests;

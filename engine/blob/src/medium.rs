@@ -1,7 +1,7 @@
 //! What a device is made of: a file or block device, or a disk that SPDK drives. Here is what whole devices need: blocking, on any
 //! thread, seldom. Data goes through a [`crate::Ring`].
 
-use crate::{BLOCK, emulated};
+use crate::{BLOCK, Identity, emulated, ioctl};
 use daos_common::{Der, Error, Result};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{File, OpenOptions, TryLockError};
@@ -24,7 +24,7 @@ pub(crate) enum Medium {
     },
     Emulated(emulated::Handle),
     #[cfg(feature = "spdk")]
-    Spdk(crate::spdk::Disk),
+    Spdk(Box<crate::spdk::Disk>),
 }
 
 /// What a path leads to.
@@ -53,11 +53,11 @@ pub(crate) enum Access {
     Create,
 }
 
-/// Whether a path is none, but names a disk for SPDK: a PCI address, `aio:FILE` or `malloc:MIB`.
-pub(crate) fn is_address(path: &Path) -> bool {
+/// Whether a path is none, but names a disk for SPDK: a PCI address, or `aio:FILE`.
+pub fn is_spdk_address(path: &Path) -> bool {
     let text = path.to_str().unwrap_or_default();
     let is_pci = !text.contains('/') && text.split([':', '.']).count() == 4;
-    is_pci || text.starts_with("aio:") || text.starts_with("malloc:")
+    is_pci || text.starts_with("aio:")
 }
 
 impl Medium {
@@ -69,9 +69,9 @@ impl Medium {
         if emulated::is_emulated(path) {
             return Ok(Medium::Emulated(emulated::Handle::open(path)?));
         }
-        if is_address(path) {
+        if is_spdk_address(path) {
             #[cfg(feature = "spdk")]
-            return Ok(Medium::Spdk(crate::spdk::Disk::open(&path.to_string_lossy())?));
+            return Ok(Medium::Spdk(Box::new(crate::spdk::Disk::open(&path.to_string_lossy())?)));
             #[cfg(not(feature = "spdk"))]
             return Err(Der::NOTSUPPORTED.err(
                 "the kernel has no block device at this address, and this engine was built without SPDK; bind the disk to the \
@@ -100,20 +100,56 @@ impl Medium {
         Ok(Medium::File { file, node, claim: Mutex::new(claim) })
     }
 
-    /// Whether a path leads to it now; `None` for a disk of SPDK, whose address is fixed.
+    /// Whether a path leads to it now; `None` for a drive of SPDK, which keeps its address while it is attached.
     pub(crate) fn is_at(&self, path: &Path) -> Option<bool> {
         match self {
             Medium::File { node, .. } => Some(path.metadata().is_ok_and(|about| Node::of(&about) == *node)),
             Medium::Emulated(handle) => Some(handle.is_at(path)),
             #[cfg(feature = "spdk")]
-            Medium::Spdk(_) => None,
+            Medium::Spdk(disk) => (!disk.is_attached()).then_some(false),
         }
     }
 
-    /// The descriptor that holds a block device exclusively: only that one may discard.
-    pub(crate) fn claim(&self) -> Option<Arc<File>> {
-        let Medium::File { claim, .. } = self else { return None };
-        claim.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Whether discards are worth a try.
+    pub(crate) fn can_discard(&self) -> bool {
+        match self {
+            #[cfg(feature = "spdk")]
+            Medium::Spdk(disk) => disk.can_discard(),
+            _ => self.is_block_device(),
+        }
+    }
+
+    /// Tells it that a range holds nothing, unless it has been unlocked.
+    pub(crate) fn discard(&self, offset: u64, len: u64) -> std::io::Result<()> {
+        match self {
+            Medium::File { claim, .. } => {
+                // Only the descriptor that holds a block device exclusively may discard.
+                let claim = claim.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                claim.map_or(Ok(()), |file| ioctl::discard(&file, offset, len))
+            }
+            #[cfg(feature = "spdk")]
+            Medium::Spdk(disk) if disk.has_lock() => disk.discard(offset, len),
+            _ => Ok(()),
+        }
+    }
+
+    /// The SMART log of its controller.
+    pub(crate) fn smart_log(&self) -> std::io::Result<[u8; ioctl::SMART_BYTES]> {
+        match self {
+            Medium::File { file, .. } => ioctl::smart_log(file),
+            Medium::Emulated(_) => Err(std::io::ErrorKind::Unsupported.into()),
+            #[cfg(feature = "spdk")]
+            Medium::Spdk(disk) => disk.smart_log(),
+        }
+    }
+
+    /// That of a controller that SPDK drives. The kernel has it in sysfs.
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        match self {
+            #[cfg(feature = "spdk")]
+            Medium::Spdk(disk) => disk.identity().cloned(),
+            _ => None,
+        }
     }
 
     /// Waits before a retry; a simulation's time can't pass here.
@@ -138,8 +174,13 @@ impl Medium {
         matches!(self, Medium::File { node: Node::Block { .. }, .. })
     }
 
-    /// Whether it takes a write with Force Unit Access into its volatile cache all the same, as QEMU's NVMe controller does.
+    /// Whether it takes a write with Force Unit Access into its volatile cache all the same, as QEMU's NVMe controller does. SPDK
+    /// doesn't send that bit.
     pub(crate) fn ignores_fua(&self) -> bool {
+        #[cfg(feature = "spdk")]
+        if let Medium::Spdk(disk) = self {
+            return disk.has_cache();
+        }
         let Some(about) = self.file().filter(|_| self.is_block_device()).and_then(|file| file.metadata().ok()) else {
             return false;
         };
@@ -164,15 +205,20 @@ impl Medium {
         !is_set("write_cache", "write through") && !is_set("fua", "1")
     }
 
-    /// Keeps other engines out. SPDK does so by itself.
+    /// Keeps other engines out.
     ///
     /// # Errors
     /// `BUSY`; `IO`.
     pub(crate) fn lock(&self) -> Result<()> {
-        let Some(file) = self.file() else { return Ok(()) };
+        let try_lock = || match self {
+            Medium::File { file, .. } => file.try_lock(),
+            #[cfg(feature = "spdk")]
+            Medium::Spdk(disk) if !disk.try_lock() => Err(TryLockError::WouldBlock),
+            _ => Ok(()),
+        };
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
-            match file.try_lock() {
+            match try_lock() {
                 Ok(()) => return Ok(()),
                 Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(10));
@@ -193,6 +239,10 @@ impl Medium {
     /// # Errors
     /// `IO`.
     pub(crate) fn unlock(&self) -> Result<()> {
+        #[cfg(feature = "spdk")]
+        if let Medium::Spdk(disk) = self {
+            disk.unlock();
+        }
         let Medium::File { file, claim, .. } = self else { return Ok(()) };
         claim.lock().unwrap_or_else(PoisonError::into_inner).take();
         Ok(file.unlock()?)
@@ -207,7 +257,7 @@ impl Medium {
             Medium::File { file, .. } => Ok((&mut &*file).seek(SeekFrom::End(0))?),
             Medium::Emulated(handle) => Ok(handle.disk.bytes()),
             #[cfg(feature = "spdk")]
-            Medium::Spdk(disk) => Ok(disk.bytes()),
+            Medium::Spdk(disk) => disk.bytes(),
         }
     }
 
@@ -258,7 +308,7 @@ impl Medium {
     pub(crate) fn read(&self, bytes: &mut [u8], offset: u64) -> Result<usize> {
         #[cfg(feature = "spdk")]
         if let Medium::Spdk(disk) = self {
-            return disk.read(bytes, offset);
+            return Ok(disk.read(bytes, offset)?);
         }
         if let Medium::Emulated(handle) = self {
             let len = handle.disk.bytes().saturating_sub(offset).min(bytes.len() as u64) as usize;
@@ -292,7 +342,7 @@ impl Medium {
             Medium::File { file, .. } => Ok(file.write_all_at(bytes, offset)?),
             Medium::Emulated(handle) => Ok(handle.ready()?.write(offset, bytes, false)?),
             #[cfg(feature = "spdk")]
-            Medium::Spdk(disk) => disk.write(bytes, offset),
+            Medium::Spdk(disk) => Ok(disk.write(bytes, offset)?),
         }
     }
 
@@ -305,7 +355,7 @@ impl Medium {
             Medium::File { file, .. } => Ok(file.sync_data()?),
             Medium::Emulated(handle) => Ok(handle.ready()?.flush()?),
             #[cfg(feature = "spdk")]
-            Medium::Spdk(disk) => disk.flush(),
+            Medium::Spdk(disk) => Ok(disk.flush()?),
         }
     }
 }
@@ -336,12 +386,11 @@ mod tests {
         for (path, expected) in [
             ("0000:81:00.0", true),
             ("aio:/tmp/x", true),
-            ("malloc:64", true),
             ("/dev/nvme0n1", false),
             ("/data/0000:81:00.0", false),
             ("bdev", false),
         ] {
-            assert_eq!(is_address(Path::new(path)), expected, "{path}");
+            assert_eq!(is_spdk_address(Path::new(path)), expected, "{path}");
         }
         #[cfg(not(feature = "spdk"))]
         {

@@ -21,6 +21,8 @@ const KEPT_BUFFER_MAX: usize = 8 << 20;
 #[derive(Default)]
 pub(crate) struct Pool {
     shelves: RefCell<Shelves>,
+    /// It takes memory that SPDK's drives can reach, if SPDK runs.
+    wants_dma: bool,
 }
 
 #[derive(Default)]
@@ -39,41 +41,46 @@ struct Region {
     is_own: bool,
     /// Its place among the buffers that the ring's kernel side knows; None inside: it could not be told.
     place: Option<Option<u16>>,
-    /// It is SPDK's, which disks can reach.
-    #[cfg(feature = "spdk")]
-    is_spdk: bool,
+    source: Source,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(feature = "spdk"), allow(dead_code))]
+enum Source {
+    Heap,
+    /// SPDK's memory, which its drives can reach.
+    Dma,
+    /// From the heap, since SPDK's memory was short. It isn't kept, so that copying ends with the shortage.
+    Substitute,
 }
 
 impl Region {
-    fn new(bytes: usize) -> Region {
+    fn new(bytes: usize, wants_dma: bool) -> Region {
         let Ok(layout) = Layout::from_size_align(bytes, BLOCK as usize) else {
             // More than the address space; no caller gets here with a length checked against a device.
             handle_alloc_error(Layout::new::<[u8; 4096]>());
         };
-        #[cfg(feature = "spdk")]
-        if let Some(start) = crate::spdk::memory(bytes) {
-            return Region { start, layout, is_own: false, place: None, is_spdk: true };
-        }
+        let source = match wants_dma {
+            #[cfg(feature = "spdk")]
+            true if crate::spdk::dma::is_started() => match crate::spdk::dma::allocate(bytes) {
+                Some(start) => return Region { start, layout, is_own: false, place: None, source: Source::Dma },
+                None => Source::Substitute,
+            },
+            _ => Source::Heap,
+        };
         // SAFETY: `layout` is not of size zero: sizes are at least one block.
         let start = NonNull::new(unsafe { alloc_zeroed(layout) });
         let Some(start) = start else { handle_alloc_error(layout) };
-        Region {
-            start,
-            layout,
-            is_own: false,
-            place: None,
-            #[cfg(feature = "spdk")]
-            is_spdk: false,
-        }
+        Region { start, layout, is_own: false, place: None, source }
     }
 }
 
 impl Drop for Region {
     fn drop(&mut self) {
         #[cfg(feature = "spdk")]
-        if self.is_spdk {
+        if self.source == Source::Dma {
             // SAFETY: it came from there and is freed once, here.
-            return unsafe { crate::spdk::free(self.start) };
+            return unsafe { crate::spdk::dma::free(self.start, self.layout.size()) };
         }
         // SAFETY: `start` came from `alloc_zeroed` with this layout and is freed once, here.
         unsafe { dealloc(self.start.as_ptr(), self.layout) }
@@ -92,6 +99,10 @@ pub struct Buffer {
 }
 
 impl Pool {
+    pub(crate) fn of_ring() -> Pool {
+        Pool { wants_dma: true, ..Pool::default() }
+    }
+
     /// A buffer of `bytes`.
     pub(crate) fn buffer(self: &Rc<Pool>, bytes: usize) -> Buffer {
         let capacity = bytes.max(BLOCK as usize);
@@ -101,7 +112,7 @@ impl Pool {
         };
         let take = || self.shelves.borrow_mut().by_size.get_mut(shelf_of(capacity)).and_then(Vec::pop);
         let kept = (capacity <= KEPT_BUFFER_MAX).then(take).flatten();
-        let region = kept.unwrap_or_else(|| Region::new(capacity));
+        let region = kept.unwrap_or_else(|| Region::new(capacity, self.wants_dma));
         Buffer { region: Some(region), length: bytes, pool: Rc::clone(self) }
     }
 
@@ -115,7 +126,7 @@ impl Pool {
         let bytes = region.layout.size();
         let mut shelves = self.shelves.borrow_mut();
         if !region.is_own {
-            if bytes > KEPT_BUFFER_MAX || shelves.own + bytes > KEPT_BYTES_MAX {
+            if region.source == Source::Substitute || bytes > KEPT_BUFFER_MAX || shelves.own + bytes > KEPT_BYTES_MAX {
                 return;
             }
             shelves.own += bytes;
@@ -153,6 +164,12 @@ impl Buffer {
     /// Its place among the buffers that the kernel knows, if it has one.
     pub(crate) fn place(&self) -> Option<u16> {
         self.region.as_ref().and_then(|region| region.place).flatten()
+    }
+
+    /// Whether SPDK's drives can reach it.
+    #[cfg(feature = "spdk")]
+    pub(crate) fn is_dma(&self) -> bool {
+        self.region.as_ref().is_some_and(|region| region.source == Source::Dma)
     }
 
     /// Has `register` tell the kernel of the whole region, at most once and only when the pool keeps it: it never frees

@@ -27,7 +27,7 @@ pub(crate) struct Shared {
     /// Completed writes that need a flush, and how many of them have had one.
     pub(crate) written_behind: AtomicU64,
     pub(crate) flushed: AtomicU64,
-    /// It is a block device, and has not refused a discard.
+    /// It is no file, and has not refused a discard.
     pub(crate) discards: AtomicBool,
     /// A durable write needs a flush behind it.
     pub(crate) ignores_fua: bool,
@@ -68,7 +68,7 @@ impl Shared {
             is_mapped: AtomicBool::new(false),
             written_behind: AtomicU64::new(0),
             flushed: AtomicU64::new(0),
-            discards: AtomicBool::new(medium.is_block_device()),
+            discards: AtomicBool::new(medium.can_discard()),
             ignores_fua: medium.ignores_fua(),
             emulates_fua: medium.emulates_fua(),
             state: Mutex::new(State { table, ..State::default() }),

@@ -2,6 +2,15 @@
 
 use crate::ioctl::SMART_BYTES;
 
+/// What a controller says that it is.
+#[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[allow(missing_docs)]
+pub struct Identity {
+    pub model: String,
+    pub serial: String,
+    pub firmware: String,
+}
+
 /// What a controller says of its health. Counters stop at `u64::MAX`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[allow(missing_docs)]

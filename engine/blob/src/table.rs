@@ -24,7 +24,7 @@ const ENTRY: usize = 24;
 const RUN: usize = 8;
 
 /// What a blob is for.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, serde::Serialize, serde::Deserialize)]
 #[repr(u8)]
 pub enum Kind {
     /// Large values.
@@ -38,7 +38,7 @@ pub enum Kind {
 }
 
 /// Identity of a blob: pool, target and what it is for.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BlobId {
     /// The pool.
     pub pool: Uuid,

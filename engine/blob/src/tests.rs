@@ -14,24 +14,74 @@ use std::task::{Context, Poll, Waker};
 use uuid::Uuid;
 
 const MIB: u64 = 1 << 20;
+/// More than SPDK's default pools serve.
+const RINGS: u32 = 40;
+
+/// The tests that hold for every backend, in a module for each.
+macro_rules! suite {
+    ($($test:ident),*) => {
+        suite!(@in io_uring, IoUring, $($test),*);
+        suite!(@in threads, Threads, $($test),*);
+        #[cfg(feature = "spdk")]
+        suite!(@in spdk, Spdk, $($test),*);
+    };
+    (@in $module:ident, $backend:ident, $($test:ident),*) => {
+        mod $module {
+            $(#[test]
+            fn $test() {
+                super::Backend::$backend.choose();
+                super::$test();
+            })*
+        }
+    };
+}
+
+suite!(
+    formatting,
+    writing_behind,
+    memory_on_a_device,
+    damage,
+    full,
+    reading_and_writing,
+    dropped_futures,
+    injected_errors,
+    health,
+    deletion_under_way,
+    model,
+    killed,
+    growth,
+    discards,
+    bursts,
+    many_rings,
+    devices_in_turn,
+    small_transfers
+);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Backend {
+    /// Both on files; or on the block device `BLOB_DEVICE`, **whose content is destroyed**.
+    IoUring,
+    Threads,
+    /// Its aio driver; or the controllers of `BLOB_CONTROLLERS`, two PCI addresses, **whose contents are destroyed**.
+    Spdk,
+}
 
 thread_local! {
-    static ON_THREADS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+    static BACKEND: std::cell::Cell<Backend> = const { std::cell::Cell::new(Backend::IoUring) };
+}
+
+impl Backend {
+    fn choose(self) {
+        BACKEND.set(self);
+        // With memory for only a part of `bursts`.
+        let settings = SpdkSettings { targets: RINGS, drives: 1, share_bytes: None, iobuf: IobufCounts::default() };
+        let share_bytes = Some(settings.least_bytes() + 24 * MIB);
+        SpdkSettings { share_bytes, ..settings }.apply(std::time::Duration::from_secs(60));
+    }
 }
 
 fn new_ring(depth: u32) -> daos_common::Result<Ring> {
-    if ON_THREADS.get() { Ring::on_threads(depth) } else { Ring::new(depth) }
-}
-
-/// Aim: all that holds with io_uring holds on threads.
-#[test]
-fn on_threads() {
-    ON_THREADS.set(true);
-    for test in
-        [writing_behind, reading_and_writing, dropped_futures, injected_errors, health, deletion_under_way, model]
-    {
-        test();
-    }
+    if BACKEND.get() == Backend::Threads { Ring::on_threads(depth) } else { Ring::new(depth) }
 }
 
 /// Runs a future as the engine does: sleep on the ring's descriptor, then take completions.
@@ -47,8 +97,8 @@ fn run<T>(ring: &Ring, future: impl Future<Output = T>) -> T {
 }
 
 fn wait(ring: &Ring) {
-    if is_spdk() {
-        return;
+    if ring.must_be_polled() {
+        return std::thread::sleep(std::time::Duration::from_micros(50));
     }
     let timeout = rustix::event::Timespec { tv_sec: 10, tv_nsec: 0 };
     let ready = rustix::event::poll(&mut [PollFd::new(ring, PollFlags::IN)], Some(&timeout)).unwrap();
@@ -62,23 +112,30 @@ fn settle(ring: &Ring) {
     }
 }
 
-/// With `BLOB_SPDK=1` files are reached through SPDK (feature `spdk`), which must make no difference.
 fn is_spdk() -> bool {
-    std::env::var_os("BLOB_SPDK").is_some()
+    BACKEND.get() == Backend::Spdk
 }
 
-/// How the engine is to reach a file.
+/// How the engine is to reach a file, or the controller that stands in for it.
 fn device_at(path: &Path) -> PathBuf {
-    if is_spdk() { format!("aio:{}", path.display()).into() } else { path.to_owned() }
+    match std::env::var("BLOB_CONTROLLERS") {
+        _ if !is_spdk() => std::env::var_os("BLOB_DEVICE").map_or_else(|| path.to_owned(), PathBuf::from),
+        Ok(both) => both.split(' ').nth(path.ends_with("second").into()).unwrap().into(),
+        Err(_) => format!("aio:{}", path.display()).into(),
+    }
 }
 
 /// A formatted file in a directory of its own.
 fn formatted(bytes: u64) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("bdev");
-    std::fs::File::create(&path).unwrap().set_len(bytes).unwrap();
-    Device::format(&device_at(&path), bytes, false).unwrap();
+    format_at(&path, bytes);
     (folder, path)
+}
+
+fn format_at(path: &Path, bytes: u64) {
+    std::fs::File::create(path).unwrap().set_len(bytes).unwrap();
+    Device::format(&device_at(path), bytes, true).unwrap();
 }
 
 fn id(pool: u128, target: u32) -> BlobId {
@@ -96,35 +153,31 @@ fn code<T>(result: daos_common::Result<T>) -> Option<Der> {
 }
 
 /// Aim: formatting refuses formatted and foreign files, force overrides, a second engine is kept out.
-#[test]
 fn formatting() {
-    // Only files of the kernel are locked, and cut under our hands.
-    if is_spdk() {
-        return;
-    }
     let (_folder, path) = formatted(16 * MIB);
-    assert_eq!(code(Device::format(&path, 16 * MIB, false)), Some(Der::EXIST));
+    assert_eq!(code(Device::format(&device_at(&path), 16 * MIB, false)), Some(Der::EXIST));
     let device = Device::open(&device_at(&path)).unwrap();
     assert_eq!(code(Device::open(&device_at(&path))), Some(Der::BUSY));
-    assert_eq!(code(Device::format(&path, 16 * MIB, true)), Some(Der::BUSY));
+    assert_eq!(code(Device::format(&device_at(&path), 16 * MIB, true)), Some(Der::BUSY));
     device.create_blob(id(1, 0), MIB).unwrap();
     drop(device);
-    Device::format(&path, 16 * MIB, true).unwrap();
+    Device::format(&device_at(&path), 16 * MIB, true).unwrap();
     assert!(Device::open(&device_at(&path)).unwrap().blobs().is_empty());
     let used = rustix::fs::stat(&path).unwrap().st_blocks as u64 * 512;
-    assert!(used >= 16 * MIB, "only {used} bytes are allocated");
+    assert!(is_spdk() || used >= 16 * MIB, "only {used} bytes are allocated");
 
     let foreign = path.with_file_name("foreign");
-    std::fs::write(&foreign, "precious").unwrap();
-    assert_eq!(code(Device::format(&foreign, 16 * MIB, false)), Some(Der::EXIST));
-    assert_eq!(std::fs::read(&foreign).unwrap(), b"precious");
-    assert_eq!(code(Device::open(&foreign)), Some(Der::DF_INVAL));
-    assert_eq!(code(Device::open(&path.with_file_name("none"))), Some(Der::NONEXIST));
-    assert_eq!(code(Device::format(&path.with_file_name("tiny"), MIB, false)), Some(Der::NOSPACE));
+    // SPDK sees only whole blocks.
+    let precious = "precious".repeat(if is_spdk() { 512 } else { 1 });
+    std::fs::write(&foreign, &precious).unwrap();
+    assert_eq!(code(Device::format(&device_at(&foreign), 16 * MIB, false)), Some(Der::EXIST));
+    assert_eq!(std::fs::read_to_string(&foreign).unwrap(), precious);
+    assert_eq!(code(Device::open(&device_at(&foreign))), Some(Der::DF_INVAL));
+    assert_eq!(code(Device::open(&device_at(&path.with_file_name("none")))), Some(Der::NONEXIST));
+    assert_eq!(code(Device::format(&device_at(&path), MIB, true)), Some(Der::NOSPACE));
 }
 
 /// Aim: what was written behind is there after a flush, and a flush that fails says so.
-#[test]
 fn writing_behind() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -152,7 +205,6 @@ fn writing_behind() {
 }
 
 /// Aim: the places of a blob are where its bytes are; once they are mapped, writes don't wait for a flush of the whole device.
-#[test]
 fn memory_on_a_device() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -163,6 +215,10 @@ fn memory_on_a_device() {
     let ring = new_ring(8).unwrap();
     let blob = device.blob(memory, &ring).unwrap();
     run(&ring, blob.write(MIB, filled(&ring, 4096, 3))).unwrap();
+    if is_spdk() {
+        let refusal = device.places(memory).unwrap_err();
+        return assert!(refusal.code() == Der::NOTSUPPORTED && refusal.message().contains("--mem-ratio"), "{refusal}");
+    }
     let (file, places) = device.places(memory).unwrap().unwrap();
     assert_eq!(places.iter().map(|place| place.1).sum::<u64>(), blob.bytes());
     let mut blocks = places.iter().flat_map(|(start, bytes)| (*start..start + bytes).step_by(4096));
@@ -178,12 +234,7 @@ fn memory_on_a_device() {
 }
 
 /// Aim: truncation, a lost superblock, a lost table copy and the loss of both are told apart or survived.
-#[test]
 fn damage() {
-    // Only files of the kernel are locked, and cut under our hands.
-    if is_spdk() {
-        return;
-    }
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
     device.create_blob(id(1, 0), MIB).unwrap();
@@ -211,11 +262,10 @@ fn damage() {
     file.set_len(6000).unwrap();
     assert_eq!(code(blobs()), Some(Der::DF_INVAL));
     file.set_len(0).unwrap();
-    assert_eq!(code(blobs()), Some(Der::DF_INVAL));
+    assert_eq!(code(blobs()), Some(if is_spdk() { Der::IO } else { Der::DF_INVAL }));
 }
 
 /// Aim: a full device says so, space comes back, repeated creation and deletion are harmless.
-#[test]
 fn full() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -234,7 +284,6 @@ fn full() {
 }
 
 /// Aim: reads at any offset return exactly what was written, across runs of a fragmented blob.
-#[test]
 fn reading_and_writing() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -266,7 +315,6 @@ fn reading_and_writing() {
 }
 
 /// Aim: dropping futures at any moment loses no memory and disturbs no other request; more requests than depth wait.
-#[test]
 fn dropped_futures() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -303,7 +351,6 @@ fn dropped_futures() {
 }
 
 /// Aim: errors of the device come out with device and place; interrupted and short transfers continue.
-#[test]
 fn injected_errors() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -333,19 +380,19 @@ fn injected_errors() {
         assert!(!device.release());
         let error = run(&ring, blob.write(8192, filled(&ring, 4096, 3))).unwrap_err();
         assert_eq!(error.code(), Der::IO);
-        assert!(error.message().contains("bdev") && error.message().contains("at 8192"), "{error}");
+        assert!(
+            error.message().contains(device_at(&path).to_str().unwrap()) && error.message().contains("at 8192"),
+            "{error}"
+        );
         ring.inject(None);
         assert!(device.release());
-        // SPDK lets go of a disk with its last handle.
-        let left = (!is_spdk()).then_some(blob);
         drop(device);
         device = Device::open(&device_at(&path)).unwrap();
-        assert!(left.is_none_or(|blob| code(run(&ring, blob.read(0, 1))) == Some(Der::IO)));
+        assert_eq!(code(run(&ring, blob.read(0, 1))), Some(Der::IO));
     }
 }
 
 /// Aim: failures are counted by kind; a device marked faulty is read from and refuses writes and new blobs until it is fit again.
-#[test]
 fn health() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -373,7 +420,6 @@ fn health() {
 }
 
 /// Aim: a deleted blob's handle is refused, and its clusters are not given away while a request is in flight.
-#[test]
 fn deletion_under_way() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
@@ -389,7 +435,6 @@ fn deletion_under_way() {
 }
 
 /// Aim: against a model, random creation, deletion, writes, reads and reopening never lose or mix data.
-#[test]
 fn model() {
     let seed = daos_seeds::seed();
     let steps = std::env::var("BLOB_STEPS").ok().and_then(|text| text.parse().ok()).unwrap_or(400);
@@ -459,6 +504,126 @@ fn model() {
             _ => {}
         }
     }
+}
+
+/// Aim: what a disk gains while it is open is taken into use, and holds data.
+fn growth() {
+    let (_folder, path) = formatted(16 * MIB);
+    let device = Device::open(&device_at(&path)).unwrap();
+    let before = device.space().0;
+    std::fs::File::options().write(true).open(&path).unwrap().set_len(32 * MIB).unwrap();
+    assert!(device.grow().unwrap() && device.space().0 >= before + 16 * MIB);
+    device.create_blob(id(1, 0), before + 16 * MIB).unwrap();
+    let ring = new_ring(8).unwrap();
+    let blob = device.blob(id(1, 0), &ring).unwrap();
+    write_and_verify(&ring, &blob, blob.bytes() - MIB, MIB as usize, 1);
+}
+
+fn verify(ring: &Ring, blob: &Blob, offset: u64, bytes: usize, seed: u64) {
+    let (buffer, range) = run(ring, blob.read(offset, bytes)).unwrap();
+    assert!(buffer[range] == filled(ring, bytes, seed)[..], "{bytes} bytes at {offset}");
+}
+
+fn write_and_verify(ring: &Ring, blob: &Blob, offset: u64, bytes: usize, seed: u64) {
+    run(ring, blob.write(offset, filled(ring, bytes, seed))).unwrap();
+    verify(ring, blob, offset, bytes, seed);
+}
+
+/// Aim: a discard reaches a drive, leaves a file as it is, and spares what is around it.
+fn discards() {
+    let (_folder, path) = formatted(16 * MIB);
+    let device = Device::open(&device_at(&path)).unwrap();
+    device.create_blob(id(1, 0), 3 * MIB).unwrap();
+    let ring = new_ring(8).unwrap();
+    let blob = device.blob(id(1, 0), &ring).unwrap();
+    (0..3).for_each(|at| write_and_verify(&ring, &blob, at * MIB, MIB as usize, at));
+    let middle = MIB..2 * MIB;
+    drop(blob.discard(vec![middle]));
+    [0, 2].into_iter().for_each(|at| verify(&ring, &blob, at * MIB, MIB as usize, at));
+    let (buffer, range) = run(&ring, blob.read(MIB, MIB as usize)).unwrap();
+    assert_eq!([blob.can_discard(), buffer[range].iter().all(|byte| *byte == 0)], [is_spdk(); 2]);
+}
+
+/// Aim: more data in flight than SPDK has memory for arrives whole, and leaves the device online.
+fn bursts() {
+    let (_folder, path) = formatted(96 * MIB);
+    let device = Device::open(&device_at(&path)).unwrap();
+    device.create_blob(id(1, 0), 72 * MIB).unwrap();
+    let ring = new_ring(128).unwrap();
+    let blob = device.blob(id(1, 0), &ring).unwrap();
+    let bytes = 9 * MIB as usize - 4096;
+    let writes = (0..8).map(|at| blob.write(at * 9 * MIB, filled(&ring, bytes, at)));
+    run(&ring, futures_util::future::try_join_all(writes)).unwrap();
+    let reads = (0..8).map(|at| blob.read(at * 9 * MIB, bytes));
+    for (at, (buffer, range)) in (0..).zip(run(&ring, futures_util::future::try_join_all(reads)).unwrap()) {
+        assert!(buffer[range] == filled(&ring, bytes, at)[..], "part {at}");
+    }
+}
+
+/// Aim: the threads of many targets use one device at once.
+fn many_rings() {
+    let (_folder, path) = formatted(64 * MIB);
+    let (device, backend) = (Device::open(&device_at(&path)).unwrap(), BACKEND.get());
+    device.create_blob(id(1, 0), u64::from(RINGS) * MIB).unwrap();
+    let (all_open, device) = (&std::sync::Barrier::new(RINGS as usize), &device);
+    let target = move |number: u64| {
+        backend.choose();
+        let ring = new_ring(8).unwrap();
+        let blob = device.blob(id(1, 0), &ring).unwrap();
+        let written = run(&ring, blob.write(number * MIB, filled(&ring, 65536, number)));
+        all_open.wait();
+        written.unwrap();
+        verify(&ring, &blob, number * MIB, 65536, number);
+    };
+    std::thread::scope(|scope| (0..RINGS.into()).for_each(|number| _ = scope.spawn(move || target(number))));
+}
+
+/// Aim: a ring whose devices are closed and opened in turn reaches the right one each time.
+fn devices_in_turn() {
+    let (_folder, first) = formatted(16 * MIB);
+    let second = first.with_file_name("second");
+    format_at(&second, 16 * MIB);
+    let ring = new_ring(8).unwrap();
+    for (turn, path) in (0..12).zip([&first, &second].into_iter().cycle()) {
+        let device = Device::open(&device_at(path)).unwrap();
+        device.create_blob(id(1, 0), MIB).unwrap();
+        let blob = device.blob(id(1, 0), &ring).unwrap();
+        if turn >= 2 {
+            verify(&ring, &blob, 0, 8192, turn - 2);
+        }
+        write_and_verify(&ring, &blob, 0, 8192, turn);
+    }
+}
+
+/// Aim: small durable writes and reads copy nothing. A tracer finds the system calls of each thousand between two of `getppid`.
+fn small_transfers() {
+    let (_folder, path) = formatted(16 * MIB);
+    let device = Device::open(&device_at(&path)).unwrap();
+    device.create_blob(id(1, 0), MIB).unwrap();
+    let ring = new_ring(8).unwrap();
+    let blob = device.blob(id(1, 0), &ring).unwrap();
+    // Without sleeping, as a busy target.
+    let spin = |future: std::pin::Pin<&mut dyn Future<Output = ()>>| {
+        let mut future = future;
+        while future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+            ring.poll();
+        }
+    };
+    let write = || spin(pin!(async { blob.write(0, ring.buffer(4096)).await.unwrap() }));
+    let read = || spin(pin!(async { drop(blob.read(0, 4096).await.unwrap()) }));
+    let rounds = if std::env::var_os("BLOB_BENCH").is_some() { 1000 } else { 3 };
+    // Channels are made and buffers registered at first use.
+    (0..3).for_each(|_| write());
+    #[cfg(feature = "spdk")]
+    let bounced = crate::spdk::dma::BOUNCES_TAKEN.get();
+    for transfer in [&write as &dyn Fn(), &read] {
+        std::hint::black_box(rustix::process::getppid());
+        (0..rounds).for_each(|_| transfer());
+    }
+    std::hint::black_box(rustix::process::getppid());
+    #[cfg(feature = "spdk")]
+    assert_eq!(crate::spdk::dma::BOUNCES_TAKEN.get(), bounced);
+    assert_eq!(ring.in_flight(), 0);
 }
 
 /// Aim: figures, not a check: throughput beside plain positional reads and writes of the same file. Long with BLOB_BENCH set.
@@ -538,7 +703,7 @@ impl CustomDirect for std::fs::OpenOptions {
 #[test]
 fn killed_child() {
     let Some(path) = std::env::var_os("BLOB_CHILD") else { return };
-    let device = Device::open(&device_at(path.as_ref())).unwrap();
+    let device = Device::open(path.as_ref()).unwrap();
     let ring = new_ring(8).unwrap();
     for turn in 0u32.. {
         let id = id(7, turn % 12);
@@ -553,14 +718,13 @@ fn killed_child() {
 }
 
 /// Aim: what an engine reported as done is there after `kill -9`, and the device opens at once.
-#[test]
 fn killed() {
     use std::io::BufRead;
     let (_folder, path) = formatted(32 * MIB);
     for kill_after in [1, 4, 9] {
         let mut child = std::process::Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "tests::killed_child", "--nocapture"])
-            .env("BLOB_CHILD", &path)
+            .env("BLOB_CHILD", device_at(&path))
             .stdout(std::process::Stdio::piped())
             .spawn()
             .unwrap();

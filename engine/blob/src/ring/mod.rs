@@ -6,6 +6,8 @@
 //! Devices see at most `depth` requests at a time, not counting those abandoned on offline devices; more wait in a queue. Short
 //! transfers go on where they stopped. With a timer ([`Ring::drive`]), failed reads and writes are retried with back-off.
 
+#[cfg(feature = "spdk")]
+mod lanes;
 mod threads;
 mod uring;
 
@@ -83,9 +85,11 @@ struct Inner {
     /// See [`Ring::submit_in_batches`].
     is_batching: Cell<bool>,
     pool: Rc<Pool>,
-    /// The way to disks that SPDK drives.
+    /// Requests that drives of SPDK have, abandoned ones too.
+    in_lanes: Cell<usize>,
+    /// Empty between polls; kept for its memory.
     #[cfg(feature = "spdk")]
-    lane: crate::spdk::Lane,
+    from_lanes: Cell<Vec<Completion>>,
     #[cfg(test)]
     fault: RefCell<Option<Fault>>,
 }
@@ -163,6 +167,9 @@ struct Registration {
     place: Option<u32>,
     /// Not strong: a request's file must not keep the ring that keeps the request.
     ring: Weak<Inner>,
+    /// Of a drive of SPDK, from its first request on.
+    #[cfg(feature = "spdk")]
+    lane: RefCell<Option<crate::spdk::Lane>>,
 }
 
 impl Drop for Registration {
@@ -207,12 +214,13 @@ impl Ring {
             files: RefCell::default(),
             depth: depth as usize,
             is_batching: Cell::new(false),
-            pool: Rc::default(),
+            pool: Rc::new(Pool::of_ring()),
+            in_lanes: Cell::new(0),
             timer: RefCell::default(),
             driver: Cell::default(),
             next_sweep: Cell::default(),
             #[cfg(feature = "spdk")]
-            lane: crate::spdk::Lane::default(),
+            from_lanes: Cell::default(),
             #[cfg(test)]
             fault: RefCell::default(),
         };
@@ -247,6 +255,11 @@ impl Ring {
     /// Takes completions without blocking; how many.
     pub fn poll(&self) -> usize {
         self.inner.reap()
+    }
+
+    /// Whether completions are due that don't make [`Ring::fd`] readable: those of SPDK.
+    pub fn must_be_polled(&self) -> bool {
+        self.inner.in_lanes.get() > 0
     }
 
     /// Readable when completions wait.
@@ -284,8 +297,13 @@ impl Ring {
             }
             _ => None,
         };
-        let registration =
-            Rc::new(Registration { shared: Arc::clone(shared), place, ring: Rc::downgrade(&self.inner) });
+        let registration = Rc::new(Registration {
+            shared: Arc::clone(shared),
+            place,
+            ring: Rc::downgrade(&self.inner),
+            #[cfg(feature = "spdk")]
+            lane: RefCell::default(),
+        });
         match files.get_mut(vacant) {
             Some(slot) => *slot = Rc::downgrade(&registration),
             None => files.push(Rc::downgrade(&registration)),
@@ -501,7 +519,7 @@ impl Inner {
             (Medium::File { .. }, Backend::Uring(uring)) => return uring.push(&transfer.command(index)),
             (Medium::File { .. }, Backend::Threads(threads)) => threads.push(transfer.command(index)),
             #[cfg(feature = "spdk")]
-            (Medium::Spdk(disk), _) => return self.lane.submit(disk, &transfer.command(index)),
+            (Medium::Spdk(disk), _) => self.submit_to_lane(disk, transfer, index),
             (Medium::Emulated(handle), _) => {
                 let Some(now) = self.now() else { return false };
                 let due = now + handle.disk.latency(transfer.class() == Class::Durable);
@@ -515,10 +533,8 @@ impl Inner {
     fn reap(&self) -> usize {
         let mut taken = 0;
         #[cfg(feature = "spdk")]
-        for (slot, result) in self.lane.poll() {
-            self.complete(Completion { slot, result });
-            self.advance();
-            taken += 1;
+        if self.in_lanes.get() > 0 {
+            taken += self.reap_lanes();
         }
         loop {
             let mut batch = [Completion::default(); 64];
@@ -663,8 +679,6 @@ impl Drop for Inner {
             // The device may still write to the buffers: they are given up rather than freed.
             tracing::error!("a device does not finish its requests; their memory is abandoned");
             std::mem::forget(self.slots.take());
-            #[cfg(feature = "spdk")]
-            std::mem::forget(std::mem::take(&mut self.lane));
         }
     }
 }

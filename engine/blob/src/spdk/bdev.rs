@@ -1,0 +1,136 @@
+//! An open bdev: what it is, and the flags by which its users and the admin thread agree on its end.
+
+use super::sys::{self, check};
+use crate::{BLOCK, Identity};
+use daos_common::{Der, Result};
+use std::ffi::{CStr, c_void};
+use std::ptr::null_mut;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+pub(super) struct Bdev {
+    /// Open until the admin thread has seen `is_closing`, and has ended all channels.
+    pub(super) descriptor: *mut sys::spdk_bdev_desc,
+    pub(super) events: Arc<Events>,
+    pub(super) has_cache: bool,
+    pub(super) can_discard: bool,
+    /// `None` for a file.
+    pub(super) identity: Option<Identity>,
+    /// A request has failed, so the drive is attached anew for its next user.
+    pub(super) has_failed: AtomicBool,
+    /// Bounce buffers that its requests have.
+    pub(super) bounces: AtomicUsize,
+}
+
+// SAFETY: SPDK lets any of its threads use a descriptor.
+unsafe impl Send for Bdev {}
+// SAFETY: as above.
+unsafe impl Sync for Bdev {}
+
+/// What SPDK's events change.
+#[derive(Default)]
+pub(super) struct Events {
+    pub(super) bytes: AtomicU64,
+    /// It takes no more requests.
+    pub(super) is_closing: AtomicBool,
+}
+
+impl Bdev {
+    /// On the admin thread.
+    ///
+    /// # Errors
+    /// `INVAL`: its format doesn't suit.
+    pub(super) fn open(name: &CStr) -> Result<Bdev> {
+        let (events, mut descriptor) = (Arc::<Events>::default(), null_mut());
+        let context = Arc::as_ptr(&events).cast_mut().cast();
+        // SAFETY: `events` outlives the descriptor, which is open for all calls after the first.
+        unsafe {
+            check(sys::spdk_bdev_open_ext(name.as_ptr(), true, Some(happened), context, &mut descriptor), "opening")?;
+            let bdev = sys::spdk_bdev_desc_get_bdev(descriptor);
+            if let Err(error) = check_format(bdev) {
+                sys::spdk_bdev_close(descriptor);
+                return Err(error);
+            }
+            events.bytes.store(size(bdev), Ordering::Relaxed);
+            Ok(Bdev {
+                has_cache: sys::spdk_bdev_has_write_cache(bdev),
+                can_discard: sys::spdk_bdev_io_type_supported(bdev, sys::SPDK_BDEV_IO_TYPE_UNMAP),
+                identity: identity(descriptor),
+                has_failed: AtomicBool::new(false),
+                bounces: AtomicUsize::new(0),
+                descriptor,
+                events,
+            })
+        }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.events.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.events.is_closing.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn begin_closing(&self) {
+        self.events.is_closing.store(true, Ordering::SeqCst);
+    }
+
+    /// # Safety
+    /// On the admin thread, once, when it is closing and has no channels.
+    pub(super) unsafe fn close(&self) {
+        // SAFETY: the caller's promise. No event comes afterwards.
+        unsafe { sys::spdk_bdev_close(self.descriptor) };
+    }
+}
+
+/// # Safety
+/// The bdev is open.
+unsafe fn size(bdev: *mut sys::spdk_bdev) -> u64 {
+    // SAFETY: the caller's promise.
+    unsafe { sys::spdk_bdev_get_num_blocks(bdev) * u64::from(sys::spdk_bdev_get_block_size(bdev)) }
+}
+
+/// # Safety
+/// The bdev is open.
+unsafe fn check_format(bdev: *mut sys::spdk_bdev) -> Result<()> {
+    // SAFETY: the caller's promise.
+    let (block, metadata, is_zoned) = unsafe {
+        (sys::spdk_bdev_get_block_size(bdev), sys::spdk_bdev_get_md_size(bdev), sys::spdk_bdev_is_zoned(bdev))
+    };
+    if is_zoned {
+        return Err(Der::INVAL.err("its namespace is zoned; take a drive with an ordinary one"));
+    }
+    if metadata > 0 || !BLOCK.is_multiple_of(block.into()) {
+        return Err(Der::INVAL.err(format!(
+            "it has blocks of {block} bytes with {metadata} of metadata; `nvme format` can give it 512 or {BLOCK} with none"
+        )));
+    }
+    Ok(())
+}
+
+/// # Safety
+/// On the admin thread, with an open descriptor of an NVMe or aio bdev.
+unsafe fn identity(descriptor: *mut sys::spdk_bdev_desc) -> Option<Identity> {
+    // SAFETY: only the NVMe module has a context, which is the namespace. The controller's Identify data has 4096 bytes.
+    let data: [u8; 72] = unsafe {
+        let namespace = sys::spdk_bdev_get_module_ctx(descriptor);
+        if namespace.is_null() {
+            return None;
+        }
+        sys::spdk_nvme_ctrlr_get_data(sys::spdk_nvme_ns_get_ctrlr(namespace.cast())).cast::<[u8; 72]>().read()
+    };
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_matches([' ', '\0']).to_owned();
+    Some(Identity { serial: text(&data[4..24]), model: text(&data[24..64]), firmware: text(&data[64..72]) })
+}
+
+unsafe extern "C" fn happened(event: sys::spdk_bdev_event_type, bdev: *mut sys::spdk_bdev, context: *mut c_void) {
+    // SAFETY: the context of `Bdev::open`.
+    let events = unsafe { &*context.cast::<Events>() };
+    match event {
+        sys::SPDK_BDEV_EVENT_REMOVE => events.is_closing.store(true, Ordering::SeqCst),
+        // SAFETY: events come only while it is open.
+        sys::SPDK_BDEV_EVENT_RESIZE => events.bytes.store(unsafe { size(bdev) }, Ordering::Relaxed),
+        _ => {}
+    }
+}
