@@ -2,4 +2,7 @@
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rustc-link-arg-bins=-Wl,-rpath,$ORIGIN:$ORIGIN/../lib");
+    // That one is installed in libexec/daos/spdk.
+    #[cfg(feature = "spdk")]
+    println!("cargo:rustc-link-arg-bins=-Wl,-rpath,$ORIGIN/../../../lib");
 }

@@ -5,10 +5,14 @@ use clap::error::ErrorKind;
 use daos_alloc as _;
 use daos_engine::engine;
 use daos_engine::process::cli::Options;
-use daos_engine::process::{logging, watch};
+use daos_engine::process::{drive, logging, watch};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    daos_blob::guard_bus_errors();
+    if let Some(code) = drive::run(&Vec::from_iter(std::env::args_os())) {
+        return code;
+    }
     let options = match Options::try_parse() {
         Ok(options) => options,
         Err(error) => {

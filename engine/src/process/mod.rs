@@ -2,6 +2,7 @@
 
 pub mod cli;
 pub(crate) mod cores;
+pub mod drive;
 pub mod environment;
 pub mod logging;
 pub mod watch;

@@ -82,8 +82,6 @@ pub struct TargetReady {
 /// The ring as a source of completions of the runtime.
 struct RingPoller {
     ring: Ring,
-    /// Its completions wake nobody.
-    is_silent: bool,
 }
 
 impl Poller for RingPoller {
@@ -92,11 +90,15 @@ impl Poller for RingPoller {
     }
 
     fn fd(&self) -> Option<RawFd> {
-        (!self.is_silent).then(|| self.ring.fd())
+        Some(self.ring.fd())
     }
 
     fn is_awaited(&self) -> bool {
         self.ring.in_flight() > 0
+    }
+
+    fn must_be_polled(&self) -> bool {
+        self.ring.must_be_polled()
     }
 }
 
@@ -118,7 +120,7 @@ fn open_ring(tier: &Tiers, runtime: &Runtime) -> Result<Ring> {
     if !tier.is_emulated() {
         // The runtime sleeps only after a turn in which it has polled, and no task has run.
         ring.submit_in_batches();
-        runtime.add_poller(Rc::new(RingPoller { ring: ring.clone(), is_silent: tier.must_be_polled() }))?;
+        runtime.add_poller(Rc::new(RingPoller { ring: ring.clone() }))?;
     }
     runtime.spawn(ring.drive(Rc::new(RingTimer(runtime.clone())))).detach();
     Ok(ring)

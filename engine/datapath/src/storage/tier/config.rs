@@ -2,9 +2,10 @@
 //!
 //! `{"tiers":[{"class":"file","devices":["/path"],"bytes":N,"roles":["data"]}]}`. Classes are `file`, `kdev` and `nvme` (the kernel's
 //! block devices, or PCI addresses for SPDK); `bytes` is the size of each file; without roles a tier holds data. `auto_faulty` has the
-//! [`Limits`], and `neighbours` the devices of the host's other engines, with which these may have traded names.
+//! [`Limits`], and `neighbours` the devices of the host's other engines, with which these may have traded names. `huge_page_bytes` and
+//! `spdk_iobuf` are for [`daos_blob::SpdkSettings`].
 
-use daos_blob::{Roles, Targets};
+use daos_blob::{IobufCounts, Roles, Targets};
 use daos_common::{Der, Error, Result};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
@@ -17,6 +18,10 @@ pub(super) struct Config {
     pub(super) auto_faulty: Option<Limits>,
     #[serde(default)]
     pub(super) neighbours: Vec<PathBuf>,
+    #[serde(default)]
+    pub(super) huge_page_bytes: Option<u64>,
+    #[serde(default)]
+    pub(super) spdk_iobuf: IobufCounts,
 }
 
 #[derive(Deserialize)]

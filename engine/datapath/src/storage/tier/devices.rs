@@ -165,7 +165,8 @@ impl Tiers {
         let class = self.state().candidate(&device.path).and_then(|it| it.listed.as_ref()).map(|it| it.class);
         // The file system of a file may hang, and the path of a missing device may lead to another.
         let is_missing = matches!(&device.state, DeviceState::Failed(fault) if fault.kind == FaultKind::Missing);
-        let disk = if class == Some(Class::File) || is_missing { None } else { Disk::of(&device.path) };
+        let open = self.state().slot(device.uuid).ok().and_then(|slot| slot.device.clone());
+        let disk = if class == Some(Class::File) || is_missing { None } else { Disk::of(&device.path, open.as_ref()) };
         let address = disk.as_ref().filter(|_| class == Some(Class::Nvme)).and_then(Disk::pci_address);
         DeviceInfo { name: address.unwrap_or_else(|| device.path.display().to_string()), disk, ..device }
     }
@@ -188,7 +189,9 @@ impl Tiers {
     /// temperature. It blocks.
     pub fn smart(&self, uuid: Uuid) -> Option<Smart> {
         let (disk, device) = self.disk_of(uuid)?;
-        let warn = |error: &Error| tracing::warn!("device {uuid}: no SMART values, which take CAP_SYS_ADMIN: {error}");
+        let warn = |error: &Error| {
+            tracing::warn!("device {uuid}: no SMART values, for which the kernel wants CAP_SYS_ADMIN: {error}")
+        };
         let smart = disk.pci_address().and_then(|_| device.smart().inspect_err(warn).ok()).unwrap_or_default();
         Some(Smart { temperature_k: disk.temperature_k().unwrap_or(smart.temperature_k), ..smart })
     }
@@ -199,15 +202,16 @@ impl Tiers {
         disk.pci_address().and_then(|_| device.smart().ok())
     }
 
-    /// The temperature of a device that is online. It blocks: the kernel asks the disk.
+    /// The temperature of a device that is online. It blocks: the disk is asked.
     pub fn temperature_k(&self, uuid: Uuid) -> Option<u32> {
-        self.disk_of(uuid)?.0.temperature_k()
+        let (disk, device) = self.disk_of(uuid)?;
+        disk.temperature_k().or_else(|| Some(device.identity().and_then(|_| device.smart().ok())?.temperature_k))
     }
 
     fn disk_of(&self, uuid: Uuid) -> Option<(Disk, Device)> {
         let (path, device) =
             self.state().slot(uuid).map(|slot| (slot.record.path.clone(), slot.online().cloned())).ok()?;
-        device.and_then(|device| Some((Disk::of(&path)?, device)))
+        device.and_then(|device| Some((Disk::of(&path, Some(&device))?, device)))
     }
 
     /// Whether a device has any fault; `None` if it isn't here.

@@ -1,5 +1,6 @@
 //! A disk's attributes from sysfs, and the LED of its slot.
 
+use daos_blob::{Device, Identity};
 use daos_common::{Der, Error, Result};
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -10,17 +11,25 @@ const FREEZING_MK: i64 = 273_150;
 
 /// A disk's directory in sysfs.
 pub struct Disk {
+    /// That of the PCI device, for a drive of SPDK.
     folder: PathBuf,
+    /// Of a drive of SPDK; empty unless it is open.
+    identity: Option<Identity>,
 }
 
 impl Disk {
-    /// The disk of a block device, or of a partition; `None` for a file.
-    pub fn of(path: &Path) -> Option<Disk> {
+    /// The disk of a block device, of a partition or of a PCI address; `None` for a file. `open` is the device there.
+    pub fn of(path: &Path, open: Option<&Device>) -> Option<Disk> {
+        if daos_blob::is_spdk_address(path) {
+            let folder = Path::new("/sys/bus/pci/devices").join(path.to_str()?.to_ascii_lowercase());
+            let identity = Some(open.and_then(Device::identity).unwrap_or_default());
+            return folder.exists().then_some(Disk { folder, identity });
+        }
         let about = fs::metadata(path).ok().filter(|about| about.file_type().is_block_device())?;
         let (major, minor) = (rustix::fs::major(about.rdev()), rustix::fs::minor(about.rdev()));
         let folder = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok()?;
         let is_partition = folder.join("partition").exists();
-        Some(Disk { folder: if is_partition { folder.parent()?.to_owned() } else { folder } })
+        Some(Disk { folder: if is_partition { folder.parent()?.to_owned() } else { folder }, identity: None })
     }
 
     /// The first of some attributes that is there; else nothing.
@@ -31,6 +40,9 @@ impl Disk {
 
     /// The PCI address of its NVMe controller.
     pub fn pci_address(&self) -> Option<String> {
+        if self.identity.is_some() {
+            return Some(self.folder.file_name()?.to_str()?.to_owned());
+        }
         // With native multipath its parent is the subsystem, which has the controllers.
         let parent = self.folder.join("device");
         let mut controllers = std::iter::once(parent.clone()).chain(entries(&parent, "nvme", ""));
@@ -39,22 +51,24 @@ impl Disk {
 
     /// Its model.
     pub fn model(&self) -> String {
-        self.text(&["device/model"])
+        self.identity.as_ref().map_or_else(|| self.text(&["device/model"]), |it| it.model.clone())
     }
 
     /// Its serial number.
     pub fn serial(&self) -> String {
-        self.text(&["device/serial", "serial"])
+        self.identity.as_ref().map_or_else(|| self.text(&["device/serial", "serial"]), |it| it.serial.clone())
     }
 
     /// The revision of its firmware.
     pub fn firmware(&self) -> String {
-        self.text(&["device/firmware_rev", "device/rev"])
+        self.identity
+            .as_ref()
+            .map_or_else(|| self.text(&["device/firmware_rev", "device/rev"]), |it| it.firmware.clone())
     }
 
     /// The NUMA node that it hangs on; -1: none.
     pub fn numa_node(&self) -> i32 {
-        self.text(&["device/numa_node", "device/device/numa_node"]).parse().unwrap_or(-1)
+        self.text(&["device/numa_node", "device/device/numa_node", "numa_node"]).parse().unwrap_or(-1)
     }
 
     /// Its temperature in kelvins, where it has a sensor that the kernel reads.
@@ -69,7 +83,8 @@ impl Disk {
     /// The file that switches the light by which its slot is found: of an SES enclosure, or of the PCIe slot.
     fn light(&self) -> Option<PathBuf> {
         let slots = entries(&self.folder.join("device"), "enclosure_device:", "").map(|slot| slot.join("locate"));
-        let lights = entries(&self.folder.join("device/device/leds"), "", ":enclosure:locate");
+        let leds = self.folder.join(if self.identity.is_some() { "leds" } else { "device/device/leds" });
+        let lights = entries(&leds, "", ":enclosure:locate");
         slots.chain(lights.map(|light| light.join("brightness"))).find(|file| file.exists())
     }
 
@@ -116,7 +131,7 @@ mod tests {
             fs::write(path, text).unwrap();
         }
         let folder = dir.path().to_owned();
-        (dir, Disk { folder })
+        (dir, Disk { folder, identity: None })
     }
 
     /// Aim: what SCSI and NVMe disks have in different places is found; the light is switched; a disk without is told.
@@ -146,6 +161,6 @@ mod tests {
         let (_dir, plain) = disk(&[("size", "8\n")]);
         assert_eq!((plain.model().as_str(), plain.temperature_k(), plain.is_lit()), ("", None, None));
         assert_eq!(plain.set_light(true).unwrap_err().code(), Der::NOTSUPPORTED);
-        assert!(Disk::of(Path::new("/proc/self/exe")).is_none());
+        assert!(Disk::of(Path::new("/proc/self/exe"), None).is_none());
     }
 }

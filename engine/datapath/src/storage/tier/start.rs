@@ -5,16 +5,14 @@ use super::inventory::Inventory;
 use super::record::{Record, SLOTS, SlotRecord};
 use super::state::{Busy, Candidate, Found, Owner, Shared, Slot, State, Tiers};
 use crate::runtime::variables;
-use daos_blob::{Device, emulated};
-use daos_common::{Der, Error, Result};
+use daos_blob::{SpdkSettings, emulated, is_spdk_address};
+use daos_common::{Der, Result};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// File beside the configuration that has disks of SPDK formatted whatever they hold: only the engine can reach them.
-const FORMAT_MARK: &str = "daos_nvme.format";
 /// Default and limit of `DAOS_DEVICE_TIMEOUT`.
 const TIMEOUT_S: u64 = 20;
 const TIMEOUT_MAX_S: u64 = 86_400;
@@ -33,7 +31,6 @@ impl Tiers {
         if listed.is_empty() {
             return Ok(None);
         }
-        format_if_marked(home, &listed)?;
         let record = Record::read(home, owner.engine)?;
         let own = listed.iter().map(|it| candidate(it.path.clone(), Some(it.clone())));
         let state = State {
@@ -56,6 +53,9 @@ impl Tiers {
             saved: Mutex::new(record),
         };
         let tiers = Tiers { shared: Arc::new(shared) };
+        let drives = listed.iter().filter(|it| is_spdk_address(&it.path)).count() as u32;
+        let (share_bytes, iobuf) = (config.huge_page_bytes, config.spdk_iobuf);
+        SpdkSettings { targets: owner.targets, drives, share_bytes, iobuf }.apply(tiers.timeout());
         let deadline = Instant::now() + tiers.timeout() / 2;
         // What doesn't answer stays unusable.
         tiers.scan().into_iter().for_each(|job| _ = job.block_until(deadline));
@@ -141,18 +141,4 @@ impl Tiers {
 
 fn candidate(path: PathBuf, listed: Option<Listed>) -> Candidate {
     Candidate { path, listed, found: Found::Unusable(Der::TIMEDOUT.err("it does not answer")), busy: Busy::default() }
-}
-
-fn format_if_marked(home: &Path, listed: &[Listed]) -> Result<()> {
-    let mark = home.join(FORMAT_MARK);
-    if !mark.exists() {
-        return Ok(());
-    }
-    for disk in listed.iter().filter(|it| Device::must_be_polled(&it.path)) {
-        tracing::info!("{}: formatting the disk", disk.path.display());
-        Device::format(&disk.path, 0, true)?;
-    }
-    // Durably: a mark that came back after a loss of power would have them formatted again.
-    let removed = std::fs::remove_file(&mark).and_then(|()| std::fs::File::open(home)?.sync_all());
-    removed.map_err(|error| Error::from(error).at(mark.display()))
 }

@@ -123,11 +123,6 @@ impl Busy {
 }
 
 impl Tiers {
-    /// Whether completions of some device wake nobody.
-    pub fn must_be_polled(&self) -> bool {
-        self.state().candidates.iter().any(|candidate| Device::must_be_polled(&candidate.path))
-    }
-
     /// Whether the disks are those of a simulation.
     pub fn is_emulated(&self) -> bool {
         self.shared.is_emulated
