@@ -151,8 +151,8 @@ pub enum NetworkCommand {
     },
 }
 
-/// Flags of all commands about storage. Devices are bound and namespaces made by other programs (SPDK's setup.sh, ndctl): what
-/// is for these is understood and has no effect.
+/// Flags of all commands about storage. Namespaces of persistent memory are made by ndctl: what is for that is understood and has
+/// no effect.
 #[derive(Args, Debug, Default)]
 pub struct StorageArgs {
     /// Which configuration.
@@ -208,34 +208,35 @@ pub enum ScmCommand {
 /// What `nvme prepare` and `nvme reset` have in common.
 #[derive(Args, Debug, Default)]
 pub struct NvmeArgs {
+    /// Flags that all have.
     #[command(flatten)]
-    storage: StorageArgs,
-    /// Only these PCI addresses, by commas.
+    pub storage: StorageArgs,
+    /// Only these PCI addresses, by commas; without, those of the configuration, or all.
     pub pci_allow_list: Option<String>,
     /// Not these PCI addresses, by commas.
     #[arg(long)]
     pub pci_block_list: Option<String>,
     /// User that engines run as.
-    #[arg(short = 'u', long, hide = true)]
-    target_user: Option<String>,
-    /// Bind devices to UIO.
-    #[arg(long, hide = true)]
-    disable_vfio: bool,
+    #[arg(short = 'u', long)]
+    pub target_user: Option<String>,
+    /// Leave the SSDs to the kernel's driver.
+    #[arg(long)]
+    pub disable_vfio: bool,
 }
 
 /// Commands below `nvme`.
 #[derive(Subcommand, Debug)]
 #[allow(missing_docs)] // fields that only hold options
 pub enum NvmeCommand {
-    /// Set huge pages aside, and show which SSDs are ready.
+    /// Set huge pages aside; if the engine has SPDK, bind SSDs to vfio-pci for it.
     Prepare {
         #[command(flatten)]
         nvme: NvmeArgs,
-        /// Number of huge pages.
-        #[arg(short = 'p', long, default_value_t = 1024)]
-        hugepages: u64,
+        /// Number of huge pages; without, what the configuration needs, or 1024.
+        #[arg(short = 'p', long)]
+        hugepages: Option<u64>,
     },
-    /// Give huge pages back.
+    /// Give SSDs back to the kernel's driver, and huge pages to the system.
     Reset {
         #[command(flatten)]
         nvme: NvmeArgs,

@@ -1,9 +1,10 @@
 //! What the kernel tells of a machine: NUMA nodes, network and block devices, NVMe, persistent memory, huge pages.
 //!
-//! Read from sysfs and procfs below a root that tests choose. Only the number of huge pages is ever changed.
+//! Read from sysfs and procfs below a root that tests choose. Only the number of huge pages and the drivers of NVMe controllers are ever changed.
 
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
+use daos_os::huge_pages::HugePages;
 use serde_json::{Map, Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -68,13 +69,15 @@ pub struct Nvme {
     pub numa_node: u32,
     /// The driver that it is bound to: `nvme`, `vfio-pci`, `uio_pci_generic`; empty without.
     pub driver: String,
-    /// Known only while the kernel's own driver has it, as are the next four.
+    /// Known only while the kernel's own driver has it, as is the rest.
     pub model: String,
     pub serial: String,
     pub firmware: String,
     pub bytes: u64,
     /// Its first namespace.
     pub block_device: Option<String>,
+    /// The block devices of all its namespaces.
+    pub namespaces: Vec<String>,
 }
 
 /// A namespace of persistent memory.
@@ -179,6 +182,7 @@ impl Machine {
                 firmware: own("firmware_rev"),
                 bytes: sectors.sum::<u64>() * SECTOR_BYTES,
                 block_device: spaces.first().map(|(_, name)| format!("/dev/{name}")),
+                namespaces: spaces.iter().map(|(_, name)| format!("/dev/{name}")).collect(),
                 pci_address,
             }
         };
@@ -196,6 +200,40 @@ impl Machine {
         let text = self.read("proc/meminfo");
         let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
         line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0) << 10
+    }
+
+    /// The file by which a process would open a PCI device that is bound to `vfio-pci`; `None` without an IOMMU.
+    pub fn vfio_group(&self, address: &str) -> Option<PathBuf> {
+        let group = fs::read_link(self.root.join(format!("sys/bus/pci/devices/{address}/iommu_group"))).ok()?;
+        Some(self.root.join("dev/vfio").join(group.file_name()?))
+    }
+
+    /// Binds a PCI device to a driver; without one, to its usual driver.
+    ///
+    /// # Errors
+    /// `NO_PERM` for who isn't root; `IO`: no driver has taken it.
+    pub fn bind(&self, address: &str, driver: Option<&str>) -> Result<()> {
+        let device = self.root.join("sys/bus/pci/devices").join(address);
+        let write =
+            |path: PathBuf, text: &str| fs::write(&path, text).map_err(|error| Error::from(error).at(path.display()));
+        write(device.join("driver_override"), driver.unwrap_or("\n"))?;
+        if device.join("driver").exists() {
+            write(device.join("driver/unbind"), address)?;
+        }
+        write(self.root.join("sys/bus/pci/drivers_probe"), address)?;
+        match device.join("driver").exists() {
+            true => Ok(()),
+            false => Err(Der::IO
+                .err(format!("{} has not taken {address}; see `dmesg`", driver.unwrap_or("the kernel's driver")))),
+        }
+    }
+
+    /// Its huge pages.
+    ///
+    /// # Errors
+    /// `NOTSUPPORTED`: the kernel has none.
+    pub fn huge_pages(&self) -> Result<HugePages> {
+        HugePages::parse(&self.read("proc/meminfo"))
     }
 
     /// Has the kernel keep so many huge pages; returns how many it has then.

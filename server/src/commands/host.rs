@@ -1,17 +1,15 @@
 //! Commands that show or prepare this host without a running server.
 
-use super::validate;
+use super::{nvme, validate};
 use crate::base::network;
-use crate::cli::{
-    CertsCommand, Command, ConfigCommand, ConfigFile, NetworkCommand, NvmeCommand, ScmCommand, SupportCommand,
-};
-use crate::config::TierClass;
+use crate::cli::{CertsCommand, Command, ConfigCommand, ConfigFile, NetworkCommand, ScmCommand, SupportCommand};
+use crate::config::{ServerConfig, TierClass};
 use crate::engine::support;
 use crate::storage::format;
 use crate::storage::upstream::check_not_upstream;
 use crate::{certs, config};
 use daos_cli::generate::{Hardware, Interface};
-use daos_cli::hardware::{Machine, Nvme, Pmem};
+use daos_cli::hardware::{Machine, Pmem};
 use daos_cli::support::{Collect, LogKinds, archive};
 use daos_cli::{Outcome, Spinner, Table, generate};
 use daos_common::size::print_size_decimal;
@@ -38,7 +36,7 @@ pub fn run(command: Command) -> Result<Outcome> {
             network::scan(&provider, &[]).map(|found| network::view(&found))
         }
         Command::Scm(command) => scm(&machine, command),
-        Command::Nvme(command) => nvme(&machine, command),
+        Command::Nvme(command) => nvme::run(&machine, command),
         Command::DumpTopology { output } => {
             let mut text = machine.topology_text();
             if output != "stdout" {
@@ -103,22 +101,27 @@ fn hardware(machine: &Machine) -> Result<Hardware> {
     })
 }
 
+/// The configuration, unless it is to be ignored, or none is named and the default one isn't there.
+pub(super) fn load_if_any(file: &ConfigFile) -> Result<Option<ServerConfig>> {
+    if file.ignore_config {
+        return Ok(None);
+    }
+    match config::find(file.config.as_deref()).and_then(|path| config::load(&path)) {
+        Err(error) if error.code() == Der::NONEXIST && file.config.is_none() => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+pub(super) fn user_id(user: Option<&str>) -> Result<Option<u32>> {
+    let Some(name) = user else { return Ok(None) };
+    let id = users::user_id(name).map_err(|error| Error::from(error).at(format!("user {name}")))?;
+    id.map(Some).ok_or_else(|| Der::NONEXIST.err(format!("there is no user {name:?} on this host")))
+}
+
 /// Mounts the memory tiers of class ram, and gives them to `user`: a server that isn't root can't. What was done, a line for each.
 fn mount_memory(file: &ConfigFile, user: Option<&str>) -> Result<String> {
-    if file.ignore_config {
-        return Ok(String::new());
-    }
-    let config = match config::find(file.config.as_deref()).and_then(|path| config::load(&path)) {
-        Err(error) if error.code() == Der::NONEXIST && file.config.is_none() => return Ok(String::new()),
-        other => other?,
-    };
-    let owner = match user {
-        None => None,
-        Some(name) => match users::user_id(name).map_err(|error| Error::from(error).at(format!("user {name}")))? {
-            None => return Err(Der::NONEXIST.err(format!("there is no user {name:?} on this host"))),
-            owner => owner,
-        },
-    };
+    let Some(config) = load_if_any(file)? else { return Ok(String::new()) };
+    let owner = user_id(user)?;
     let mut done = String::new();
     for (index, engine) in config.engines.iter().enumerate().filter(|(_, engine)| engine.scm.class == TierClass::Ram) {
         // No failure: the unit runs this before the server, which has to start so that the storage can be formatted.
@@ -169,48 +172,6 @@ fn scm_view(spaces: &[Pmem]) -> Outcome {
     Outcome::new(json, if spaces.is_empty() { "No persistent memory on this host\n".into() } else { table.render() })
 }
 
-fn nvme(machine: &Machine, command: NvmeCommand) -> Result<Outcome> {
-    let (args, pages) = match &command {
-        NvmeCommand::Prepare { nvme, hugepages } => (Some(nvme), Some(*hugepages)),
-        NvmeCommand::Reset { nvme } => (Some(nvme), Some(0)),
-        NvmeCommand::Scan { .. } => (None, None),
-    };
-    let listed = |list: Option<&String>, address: &str| list.map(|list| list.split(',').any(|it| it.trim() == address));
-    let is_meant = |it: &Nvme| {
-        let allowed = args.and_then(|args| listed(args.pci_allow_list.as_ref(), &it.pci_address)).unwrap_or(true);
-        allowed && !args.and_then(|args| listed(args.pci_block_list.as_ref(), &it.pci_address)).unwrap_or(false)
-    };
-    let found: Vec<Nvme> = machine.nvme().into_iter().filter(is_meant).collect();
-    let has = pages.map(|pages| machine.set_huge_pages(pages)).transpose()?;
-    let mut outcome = nvme_view(&found);
-    if let Some(has) = has {
-        outcome.text = format!("Huge pages: {has}\n{}", outcome.text);
-        outcome.json = json!({ "hugepages": has, "controllers": outcome.json });
-    }
-    if pages.is_some_and(|pages| pages > 0) && found.iter().any(|it| it.driver == "nvme") {
-        outcome
-            .text
-            .push_str("Devices with driver nvme are ready: engines use them through the kernel, without huge pages\n");
-    }
-    Ok(outcome)
-}
-
-fn nvme_view(found: &[Nvme]) -> Outcome {
-    let mut table = Table::new(&["NVMe PCI", "Model", "FW Revision", "NUMA Node", "Capacity", "Driver"]);
-    for Nvme { pci_address, numa_node, driver, model, firmware, bytes, .. } in found {
-        let size = if *bytes > 0 { print_size_decimal(*bytes) } else { String::new() };
-        table.row([pci_address.clone(), model.clone(), firmware.clone(), numa_node.to_string(), size, driver.clone()]);
-    }
-    let controller = |it: &Nvme| {
-        json!({
-            "pci_addr": it.pci_address, "model": it.model, "serial": it.serial, "fw_rev": it.firmware,
-            "socket_id": it.numa_node, "namespaces": [{ "id": 1, "size": it.bytes }],
-        })
-    };
-    let json = Value::Array(found.iter().map(controller).collect());
-    Outcome::new(json, if found.is_empty() { "No NVMe SSDs on this host\n".into() } else { table.render() })
-}
-
 fn collect_log(file: &ConfigFile, collect: &Collect, kinds: &LogKinds) -> Result<Outcome> {
     // Wrong dates are better told before anything is made.
     collect.period()?;
@@ -251,7 +212,7 @@ mod tests {
     fn hosts_without_hardware() {
         let machine = Machine::at("/nowhere");
         assert!(scm_view(&machine.pmem()).text.contains("No persistent memory"));
-        assert!(nvme_view(&machine.nvme()).text.contains("No NVMe"));
+        assert!(nvme::view(&machine.nvme()).text.contains("No NVMe"));
         let prepare = Cli::try_parse_from("daos_server scm prepare -f --socket 0".split(' ')).unwrap().command;
         let Command::Scm(prepare) = prepare else { panic!("scm expected") };
         assert_eq!(scm(&machine, prepare).unwrap_err().code(), Der::NOTSUPPORTED);

@@ -2,5 +2,6 @@
 
 pub(crate) mod host;
 pub mod ms;
+mod nvme;
 pub mod run;
 pub(crate) mod validate;

@@ -167,6 +167,18 @@ pub struct EngineConfig {
     pub bdevs: Vec<BdevTier>,
     /// `None`: no device is taken out of use by itself.
     pub auto_faulty: Option<AutoFaulty>,
+    pub spdk_iobuf: daos_blob::IobufCounts,
+}
+
+/// The keys of a host that are about SPDK.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SpdkConfig {
+    /// `nr_hugepages`, unless that is 0.
+    pub huge_pages: Option<u64>,
+    /// Neither `disable_vfio` nor `disable_hugepages` is set.
+    pub may_bind: bool,
+    /// `bdev_exclude`.
+    pub excluded: Vec<String>,
 }
 
 /// `control_metadata`.
@@ -213,6 +225,7 @@ pub struct ServerConfig {
     pub crt_timeout_s: u32,
     pub disable_srx: bool,
     pub system_ram_reserved_gib: u64,
+    pub spdk: SpdkConfig,
     pub engines: Vec<EngineConfig>,
     /// Format storage at start without being asked to (`--auto-format`).
     pub auto_format: bool,

@@ -1,5 +1,7 @@
 //! The rules of daos_server.yml: ranges, exclusions, defaults, and what engines inherit.
 
+use super::SpdkConfig;
+use super::yaml::RawIobuf;
 use super::yaml::{RawAutoFaulty, RawEngine, RawServer, RawTier};
 use super::{
     AutoFaulty, BdevRole, BdevTier, ControlMetadata, DEFAULT_CLIENT_CERT_DIR, DEFAULT_PORT, DEFAULT_SOCKET_DIR,
@@ -7,6 +9,7 @@ use super::{
 };
 use crate::base::sys;
 use crate::config::unused;
+use daos_blob::IobufCounts;
 use daos_common::Result;
 use daos_proto::control::{Component, TransportConfig};
 use daos_proto::yaml::{Key, Transport, error_at, line_of, nearest};
@@ -64,6 +67,11 @@ pub fn resolve(mut raw: RawServer, path: &Path) -> Result<ServerConfig> {
         crt_timeout_s: value(raw.crt_timeout).unwrap_or(0),
         disable_srx: value(raw.disable_srx).unwrap_or(false),
         system_ram_reserved_gib: ram_reserved.map_or(64, |gib| gib.unsigned_abs()),
+        spdk: SpdkConfig {
+            huge_pages: value(raw.nr_hugepages).map(i64::unsigned_abs).filter(|count| *count > 0),
+            may_bind: value(raw.disable_vfio) != Some(true) && value(raw.disable_hugepages) != Some(true),
+            excluded: raw.bdev_exclude.into_iter().flatten().map(|address| address.value).collect(),
+        },
         engines,
         auto_format: false,
         engine_program: None,
@@ -408,6 +416,7 @@ impl Rules<'_> {
             scm,
             bdevs,
             auto_faulty: auto_faulty(raw.bdev_auto_faulty.as_ref()),
+            spdk_iobuf: iobuf(raw.spdk_iobuf.as_ref()),
         })
     }
 
@@ -589,6 +598,16 @@ fn transport(raw: Option<Transport>) -> (TransportConfig, PathBuf) {
     let mut common = raw.unwrap_or_default();
     let dir = common.client_cert_dir.take().map_or_else(|| DEFAULT_CLIENT_CERT_DIR.into(), |dir| dir.value.into());
     (TransportConfig::resolve(Component::Server, Some(common)), dir)
+}
+
+/// Upstream takes 0 for the default, and SPDK nothing below its least.
+fn iobuf(raw: Option<&RawIobuf>) -> IobufCounts {
+    let least = IobufCounts::default();
+    let count = |key: &Key<u32>| key.as_ref().map_or(0, |count| count.value);
+    raw.map_or(least, |raw| IobufCounts {
+        small: count(&raw.small_pool_count).max(least.small),
+        large: count(&raw.large_pool_count).max(least.large),
+    })
 }
 
 fn auto_faulty(raw: Option<&RawAutoFaulty>) -> Option<AutoFaulty> {

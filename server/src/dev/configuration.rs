@@ -99,6 +99,7 @@ pub fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabr
         },
         bdevs: if settings.data_bytes > 0 { vec![data] } else { Vec::new() },
         auto_faulty: Some(AutoFaulty::default()),
+        spdk_iobuf: Default::default(),
     })
 }
 
@@ -132,6 +133,7 @@ pub fn server(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, debu
         disable_srx: false,
         system_ram_reserved_gib: 1,
         engines,
+        spdk: Default::default(),
         auto_format: true,
         engine_program: None,
         allow_address_change: true,

@@ -16,6 +16,8 @@ const MALLOC: &str = "glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_thr
 
 /// Program name.
 pub const PROGRAM: &str = "daos_engine";
+/// Where the engine with SPDK is installed, below the prefix.
+const SPDK_DIRECTORY: &str = "libexec/daos/spdk";
 
 /// Finds `program` beside this program's own file, else on PATH.
 ///
@@ -33,6 +35,18 @@ pub fn find_program(program: &str) -> Result<PathBuf> {
     }
     let own = own_dir.map_or_else(String::new, |dir| format!("not in {} beside daos_server, and ", dir.display()));
     Err(Der::NONEXIST.err(format!("program {program} not found ({own}not on PATH); build or install it")))
+}
+
+/// The engine's program: the given one, that of the package with SPDK, or the plain one.
+///
+/// # Errors
+/// As [`find_program`].
+pub fn program(given: Option<&Path>) -> Result<PathBuf> {
+    let with_spdk = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join(SPDK_DIRECTORY).join(PROGRAM));
+    given
+        .map(Path::to_owned)
+        .or_else(|| with_spdk().filter(|it| it.is_file()))
+        .map_or_else(|| find_program(PROGRAM), Ok)
 }
 
 /// The command line of engine `index`, without the program. `nvme_conf` is the device list, if there is one.
@@ -143,10 +157,7 @@ pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_
     let Some(engine) = config.engines.get(index) else {
         return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
     };
-    let program = match &config.engine_program {
-        Some(program) => program.clone(),
-        None => find_program(PROGRAM)?,
-    };
+    let program = program(config.engine_program.as_deref())?;
     let mut command = std::process::Command::new(&program);
     command
         .args(arguments(config, index, engine, nvme_conf))

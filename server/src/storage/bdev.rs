@@ -1,10 +1,11 @@
 //! The entries of `bdev_list`: which device each is, whether it may be formatted, and blanking it.
 //!
 //! Class `nvme` names PCI addresses. A controller that the kernel drives is resolved to its first namespace at every start, since the
-//! kernel's numbers change; one that is bound to another driver is left to an engine with SPDK.
+//! kernel's numbers change; one that is bound to `vfio-pci` is left to an engine with SPDK.
 
+use super::spdk;
 use crate::config::{BdevTier, ServerConfig, TierClass};
-use crate::engine::process::{PROGRAM as ENGINE, find_program};
+use daos_blob::Content;
 use daos_cli::hardware::Machine;
 use daos_common::{Der, Error, Result};
 use std::fs::File;
@@ -62,7 +63,7 @@ pub fn block_device(class: TierClass, device: &str) -> Option<String> {
 pub fn check_formattable(config: &ServerConfig, class: TierClass, device: &str, force: bool) -> Result<()> {
     check_name(class, device)?;
     let Some(path) = block_device(class, device) else {
-        return if class == TierClass::Nvme { check_spdk(config, device) } else { Ok(()) };
+        return if class == TierClass::Nvme { check_spdk(config, device, force) } else { Ok(()) };
     };
     let mut front = Vec::new();
     open_exclusively(&path)?.take(FRONT_BYTES as u64).read_to_end(&mut front).map_err(at(&path))?;
@@ -72,8 +73,8 @@ pub fn check_formattable(config: &ServerConfig, class: TierClass, device: &str, 
     }
 }
 
-/// That this host has an NVMe controller there, and an engine that can drive it without the kernel.
-fn check_spdk(config: &ServerConfig, address: &str) -> Result<()> {
+/// As [`check_formattable`], of a controller that has no block device.
+fn check_spdk(config: &ServerConfig, address: &str, force: bool) -> Result<()> {
     let Some(found) = Machine::here().nvme().into_iter().find(|it| it.pci_address.eq_ignore_ascii_case(address)) else {
         let remedy = "`daos_server nvme scan` lists them, also those behind VMD";
         return Err(Der::NONEXIST.err(format!("bdev_list: this host has no NVMe controller at {address}; {remedy}")));
@@ -81,16 +82,27 @@ fn check_spdk(config: &ServerConfig, address: &str) -> Result<()> {
     if found.driver == "nvme" {
         return Err(Der::NONEXIST.err(format!("bdev_list: {address} has no namespace; make one with `nvme create-ns`")));
     }
-    let engine = config.engine_program.clone().map_or_else(|| find_program(ENGINE), Ok)?;
-    let version = std::process::Command::new(&engine).arg("--version").output();
-    match version.map_err(|error| Error::from(error).at(engine.display()))?.stdout.ends_with(b"SPDK\n") {
-        true => Ok(()),
-        false => Err(Der::NOTSUPPORTED.err(format!(
-            "bdev_list: {address} isn't bound to the kernel's driver nvme, and {} was built without SPDK; give the disk back to the \
-             kernel (`driverctl unset-override {address}`, or SPDK's `setup.sh reset`)",
-            engine.display()
-        ))),
+    if found.driver != spdk::DRIVER {
+        return Err(Der::NOTSUPPORTED.err(format!(
+            "bdev_list: {address} is bound neither to the kernel's driver nvme nor to {}; `daos_server nvme reset {address}` gives it \
+             to the kernel",
+            spdk::DRIVER
+        )));
     }
+    match spdk::inspect(config, address) {
+        Ok(Content::Blank { .. }) => Ok(()),
+        Err(error) if !matches!(error.code(), Der::DF_INVAL | Der::DF_INCOMPT) => Err(error),
+        _ if force => Ok(()),
+        _ => Err(Der::BUSY.err(format!("{address} holds data; format with --force (destroys it)"))),
+    }
+}
+
+/// Checks that nothing uses a block device.
+///
+/// # Errors
+/// `BUSY`; what the system says.
+pub fn check_unused(path: &str) -> Result<()> {
+    open_exclusively(path).map(drop)
 }
 
 /// Size of a device: what the configuration says for a file, its own for a block device; 0 if that can't be found out.

@@ -12,9 +12,10 @@
 //! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N},"neighbours":["/other"]}`; `bytes` is per device.
 
 use super::bdev;
-use super::names::{DEVICE_RECORDS, FORMAT_MARK, UNFLUSHED, is_of_a_system};
+use super::names::{DEVICE_RECORDS, UNFLUSHED, is_of_a_system};
 use super::ownership::{self, Inspected, Owner};
 use super::permissions::create_private_dir;
+use super::spdk;
 use super::superblock::Superblock;
 use super::upstream::check_not_upstream;
 use crate::base::durable;
@@ -41,6 +42,12 @@ pub struct NvmeConf {
     /// The devices of the host's other engines, with which these may trade names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub neighbours: Vec<String>,
+    /// Its share of the huge pages, if it has drives of SPDK.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub huge_page_bytes: Option<u64>,
+    /// `None` for the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spdk_iobuf: Option<daos_blob::IobufCounts>,
 }
 
 /// One block tier of [`NvmeConf`].
@@ -57,7 +64,7 @@ pub struct NvmeConfTier {
 }
 
 impl NvmeConf {
-    fn of(engine: &EngineConfig, neighbours: Vec<String>) -> NvmeConf {
+    fn of(config: &ServerConfig, engine: &EngineConfig, neighbours: Vec<String>) -> NvmeConf {
         let tier = |tier: &BdevTier| NvmeConfTier {
             class: tier.class.name().to_string(),
             devices: tier
@@ -71,7 +78,13 @@ impl NvmeConf {
                 false => tier.roles.iter().map(|role| role.name().to_string()).collect(),
             },
         };
-        NvmeConf { tiers: engine.bdevs.iter().map(tier).collect(), auto_faulty: engine.auto_faulty, neighbours }
+        NvmeConf {
+            tiers: engine.bdevs.iter().map(tier).collect(),
+            auto_faulty: engine.auto_faulty,
+            neighbours,
+            huge_page_bytes: spdk::share_bytes(&daos_cli::hardware::Machine::here(), config, engine),
+            spdk_iobuf: Some(engine.spdk_iobuf).filter(|counts| *counts != Default::default()),
+        }
     }
 }
 
@@ -133,7 +146,7 @@ pub fn format(config: &ServerConfig, index: usize, consent: Consent) -> Result<F
             Owner::Neighbour(other) => {
                 note += &format!("\n{} is engine {other}'s, and is left as it is", found.device.path)
             }
-            Owner::This | Owner::Unknown => found.blank()?,
+            Owner::This | Owner::Unknown => found.blank(config)?,
         }
     }
     for name in DEVICE_RECORDS {
@@ -142,9 +155,6 @@ pub fn format(config: &ServerConfig, index: usize, consent: Consent) -> Result<F
     create_private_dir(&home).map_err(|error| Error::from(error).at(home.display()))?;
     remove_file(&Superblock::path(&home))?;
     write_nvme_conf(config, index)?;
-    if reformat && uses_spdk(engine) {
-        durable::replace(&home.join(FORMAT_MARK), b"")?;
-    }
     let superblock = Superblock::new(&config.name);
     superblock.write(&home)?;
     Ok(Formatted { superblock, note })
@@ -177,18 +187,10 @@ pub fn erase(config: &ServerConfig, index: usize) -> Result<()> {
     if config.control_metadata.is_some() {
         clear_control_metadata(config, index, &home, true)?;
     }
-    if home.is_dir() && uses_spdk(engine) {
-        durable::replace(&home.join(FORMAT_MARK), b"")?;
-    }
     for name in DEVICE_RECORDS {
         remove_file(&home.join(name))?;
     }
-    devices.iter().filter(|found| found.owner == Owner::This).try_for_each(Inspected::blank)
-}
-
-fn uses_spdk(engine: &EngineConfig) -> bool {
-    let mut addresses = engine.bdevs.iter().filter(|tier| tier.class == TierClass::Nvme).flat_map(|tier| &tier.devices);
-    addresses.any(|address| bdev::block_device(TierClass::Nvme, address).is_none())
+    devices.iter().filter(|found| found.owner == Owner::This).try_for_each(|found| found.blank(config))
 }
 
 /// The device list of an engine with block tiers, brought up to date with the configuration; `None` without.
@@ -198,7 +200,7 @@ fn uses_spdk(engine: &EngineConfig) -> bool {
 pub fn write_nvme_conf(config: &ServerConfig, index: usize) -> Result<Option<PathBuf>> {
     let engine = config.engines.get(index).filter(|engine| !engine.bdevs.is_empty());
     let Some((engine, home)) = engine.zip(config.superblock_dir(index)) else { return Ok(None) };
-    let conf = NvmeConf::of(engine, ownership::neighbours(config, index).map(|device| device.path).collect());
+    let conf = NvmeConf::of(config, engine, ownership::neighbours(config, index).map(|device| device.path).collect());
     let path = home.join(NVME_CONF);
     let text = serde_json::to_vec_pretty(&conf).map_err(|e| Der::MISC.err(e.to_string()))?;
     if std::fs::read(&path).is_ok_and(|old| old == text) {

@@ -5,6 +5,7 @@ pub mod format;
 mod names;
 mod ownership;
 pub(crate) mod permissions;
+pub(crate) mod spdk;
 pub mod superblock;
 pub(crate) mod unflushed;
 pub(crate) mod upstream;

@@ -2,8 +2,6 @@
 
 /// The device list.
 pub const NVME_CONF: &str = "daos_nvme.conf";
-/// Has the engine format disks that only it can reach, whatever they hold.
-pub(super) const FORMAT_MARK: &str = "daos_nvme.format";
 /// What the engine records of its devices.
 pub(super) const DEVICE_RECORDS: [&str; 2] = ["daos_slots.json", "daos_devices.json"];
 /// Locked by the running engine.

@@ -1,17 +1,24 @@
 //! Which devices formatting and erasing an engine may blank. That goes by their labels, since names change between boots.
 
-use super::bdev;
 use super::superblock::Superblock;
+use super::{bdev, spdk};
 use crate::config::{EngineConfig, ServerConfig, TierClass};
 use daos_blob::{Content, Formatted, Kind, Label};
+use daos_cli::hardware::Machine;
 use daos_common::{Der, Error, Result};
 use std::path::Path;
 use uuid::Uuid;
 
-/// An entry of `bdev_list` that the kernel can reach.
+/// An entry of `bdev_list` that can be reached.
 pub(super) struct Device {
     pub(super) path: String,
     pub(super) is_file: bool,
+}
+
+impl Device {
+    fn is_spdk(&self) -> bool {
+        daos_blob::is_spdk_address(Path::new(&self.path))
+    }
 }
 
 /// A device and what it holds.
@@ -36,13 +43,15 @@ fn devices(engine: &EngineConfig) -> impl Iterator<Item = Device> {
     let named = engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|name| (tier.class, name)));
     named.filter_map(|(class, name)| match class {
         TierClass::File => Some(Device { path: name.clone(), is_file: true }),
+        TierClass::Nvme if spdk::has(&Machine::here(), name) => Some(Device { path: name.clone(), is_file: false }),
         _ => Some(Device { path: bdev::block_device(class, name)?, is_file: false }),
     })
 }
 
-/// The devices that the other engines of this host name.
+/// The devices that the other engines of this host name. Not the drives of SPDK: to look at one is to reset it.
 pub(super) fn neighbours(config: &ServerConfig, index: usize) -> impl Iterator<Item = Device> {
-    config.engines.iter().enumerate().filter(move |(other, _)| *other != index).flat_map(|(_, engine)| devices(engine))
+    let others = config.engines.iter().enumerate().filter(move |(other, _)| *other != index);
+    others.flat_map(|(_, engine)| devices(engine)).filter(|device| !device.is_spdk())
 }
 
 /// The devices that an engine names, and those with its label that others name.
@@ -50,7 +59,10 @@ pub(super) fn inspect(config: &ServerConfig, index: usize) -> Vec<Inspected> {
     let uuid_of = |index| Some(Superblock::read(&config.superblock_dir(index)?, &config.name).ok()??.uuid);
     let engines: Vec<Option<Uuid>> = (0..config.engines.len()).map(uuid_of).collect();
     let inspect = |device: Device| {
-        let content = daos_blob::inspect(Path::new(&device.path));
+        let content = match device.is_spdk() {
+            true => spdk::inspect(config, &device.path),
+            false => daos_blob::inspect(Path::new(&device.path)),
+        };
         let mut found = Inspected { device, owner: Owner::Unknown, content };
         found.owner = match found.label().map(|label| engines.iter().position(|it| *it == Some(label.engine))) {
             Some(Some(other)) if other != index => Owner::Neighbour(other),
@@ -93,8 +105,11 @@ impl Inspected {
     }
 
     /// Makes it blank: a file is removed.
-    pub(super) fn blank(&self) -> Result<()> {
+    pub(super) fn blank(&self, config: &ServerConfig) -> Result<()> {
         let Device { path, is_file } = &self.device;
+        if self.device.is_spdk() {
+            return spdk::blank(config, path);
+        }
         if !is_file {
             return bdev::blank(path);
         }

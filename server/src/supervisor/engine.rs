@@ -153,6 +153,7 @@ async fn run_engine(
         format::prepare_memory(config, engine)?;
         unflushed::mark(engine)?;
     }
+    crate::storage::spdk::reserve_huge_pages(config);
     let nvme_conf = format::write_nvme_conf(config, instance.index)?;
     let for_check = instance.for_check.load(Ordering::Relaxed);
     let Process { mut child, output, fatal_error } =

@@ -118,7 +118,7 @@ impl Rebind {
     /// Says who can do it.
     pub fn refuse(&self) -> Error {
         Der::NOTSUPPORTED.err(format!(
-            "servers don't bind devices: on the host of {0}, run SPDK's `PCI_ALLOWED={0} scripts/setup.sh`",
+            "servers don't bind devices: on the host of {0}, run `daos_server nvme prepare {0}` as root",
             self.pci_address
         ))
     }
