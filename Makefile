@@ -1,6 +1,7 @@
 # make demo       builds DAOS, starts a system from nothing, runs a C program and fio on it; KEEP=1 leaves it running
 # make stage      programs, libraries, headers and pkgconfig files in target/stage
 #                 PROFILE=release: the optimised build that is shipped, in target/stage-release
+#                 SPDK=1: with an engine that drives NVMe through SPDK; for packages, one more package with that
 # make packages   Debian packages of that build, in target/packages
 # make install    all that the packages have, to PREFIX=/usr/local, with DESTDIR before it
 # make wheel, make tarball, make rpms  the same for any Linux with glibc 2.28, in target/packages. They need micromamba
@@ -30,6 +31,13 @@ STAGE = $(CURDIR)/target/stage$(if $(filter dev,$(PROFILE)),,-$(PROFILE))
 # The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `release`. `optimised` is another name of that.
 BUILT = $(patsubst dev,debug,$(PROFILE:optimised=release))
 CARGO_PROFILE = $(patsubst dist,release,$(PROFILE:optimised=release))
+OUTPUT = $(or $(CARGO_TARGET_DIR),target)/$(BUILT:dist=release)
+$(if $(filter-out 0 1,$(SPDK)),$(error SPDK=$(SPDK) is unknown: take 1 or 0; PKG_CONFIG_PATH names an installed SPDK))
+WITH_SPDK = $(filter 1,$(SPDK))
+$(if $(and $(WITH_SPDK),$(filter wheel tarball rpms,$(MAKECMDGOALS))),$(error SPDK=1 is for stage, install and packages only))
+SPDK_ENGINE = $(if $(WITH_SPDK),SPDK_ENGINE=$(OUTPUT)/daos_engine_spdk)
+# In a variable of its own: a change of PKG_CONFIG_PATH would have other crates built again.
+FIND_SPDK = SPDK_PKG_CONFIG_PATH=$$(scripts/spdk.sh) && export SPDK_PKG_CONFIG_PATH
 # Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
 # and half of the workspace is compiled twice.
 TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-fuzz daos-launcher daos-model daos-object-store daos-seeds daos-sim
@@ -56,9 +64,9 @@ CONSUMERS = pydaos s3 go control fio pil4dfs dfuse
 
 # What `make test-long` runs.
 LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-lives lives sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx mounts glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
+	crates parquet vol adios2 fsx mounts glibc installs aarch64 trees guest spdk refusals released-long from-git package-life copy-on-write
 
-.PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill histories-short abi released fixtures consumers io500 demo install \
+.PHONY: help setup libfabric spdk-engine build stage harness check test test-long lint rustdoc unit system disk-drill histories-short abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
 	clippy linters environments scripts make-install destination $(CONSUMERS) $(LONG)
 
@@ -73,14 +81,20 @@ setup:
 
 libfabric:
 	@scripts/setup.sh build
-	@scripts/libfabric.sh $(or $(CARGO_TARGET_DIR),target)/$(BUILT:dist=release)
+	@scripts/libfabric.sh $(OUTPUT)
 
-build: libfabric
+# Only the engine gets SPDK. It is built with the whole workspace's features, so that the other crates are compiled once.
+spdk-engine: libfabric
+	$(FIND_SPDK) && cargo build $(patsubst --tests,--test whole,$(filter-out --lib --bins,$(WORKSPACE))) --bin daos_engine --features daos-engine/spdk --profile $(CARGO_PROFILE)
+	ln -f $(OUTPUT)/daos_engine $(OUTPUT)/daos_engine_spdk
+
+build: libfabric $(if $(WITH_SPDK),spdk-engine)
 	cargo build $(WORKSPACE) --profile $(CARGO_PROFILE)
 	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
 stage: build
 	@packaging/stage.sh $(STAGE) $(BUILT)
+	$(if $(WITH_SPDK),@rm $(STAGE)/bin/daos_engine && cp $(OUTPUT)/daos_engine_spdk $(STAGE)/bin/daos_engine)
 
 # The stage, and the programs that test it.
 harness: WORKSPACE = $(WITH_TESTS)
@@ -307,6 +321,11 @@ guest: harness
 	@$(MAKE) --no-print-directory stage PROFILE=release
 	API_MODELS=target/debug/api-models compat-tests/guest/run.sh $(CURDIR)/target/stage-release $(PARTS)
 
+# The device suite and whole systems on SPDK's aio driver, and then on controllers in a guest.
+spdk: setup
+	@$(MAKE) --no-print-directory stage PROFILE=release SPDK=1
+	$(FIND_SPDK) && compat-tests/spdk/run.sh $(CURDIR)/target/stage-release $(PARTS)
+
 glibc: harness portable
 	compat-tests/consumers/glibc.sh $(STAGE) $(BUILT)
 
@@ -338,7 +357,7 @@ destination:
 	@packaging/destination.sh
 
 install: destination build
-	packaging/install.sh $(BUILT)
+	$(SPDK_ENGINE) packaging/install.sh $(BUILT)
 
 # Those of optimised builds have their debugging symbols in packages beside them.
 packages:
@@ -346,7 +365,8 @@ packages:
 	@$(MAKE) --no-print-directory build PROFILE=$(PROFILE)
 	mkdir -p $(PACKAGES)
 	rm -f $(PACKAGES)/*.deb
-	$(if $(filter dev demo,$(PROFILE)),DEB_BUILD_OPTIONS=noautodbgsym) BUILT=$(BUILT) PACKAGES=$(PACKAGES) debian/rules binary
+	$(if $(filter dev demo,$(PROFILE)),DEB_BUILD_OPTIONS=noautodbgsym) $(if $(WITH_SPDK),DEB_BUILD_PROFILES=pkg.daos.spdk) \
+		$(SPDK_ENGINE) BUILT=$(BUILT) PACKAGES=$(PACKAGES) debian/rules binary
 
 portable:
 	@$(PORTABLE) $(MAKE) --no-print-directory build PROFILE=$(PROFILE) WORKSPACE="$(WITHOUT_TESTS)"

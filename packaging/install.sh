@@ -4,7 +4,7 @@
 #   PREFIX      /usr/local
 #   LIBDIR      of libraries, below PREFIX: lib
 #   SYSCONFDIR  of configuration: /etc
-# Configuration files that exist are kept.
+# Configuration files that exist are kept. SPDK_ENGINE names an engine with SPDK, which daos_server then prefers.
 set -Eeuo pipefail
 trap 'echo "$0:$LINENO: failed: $BASH_COMMAND" >&2' ERR
 cd "$(dirname "$0")/.."
@@ -16,6 +16,11 @@ prefix=$(realpath -ms "${PREFIX:-/usr/local}")
 sysconfdir=$(realpath -ms "${SYSCONFDIR:-/etc}")
 etc=$root$sysconfdir
 share=$root$prefix/share
+spdk_engine=$root$prefix/libexec/daos/spdk/daos_engine
+if [ -e "$spdk_engine" ] && [ -z "${SPDK_ENGINE:-}" ]; then
+    echo "$spdk_engine of an earlier installation would go on being used: give SPDK=1, or remove it and the unit's spdk.conf" >&2
+    exit 1
+fi
 
 AS=$prefix LIBDIR=${LIBDIR:-lib} packaging/stage.sh "$root$prefix" "$1"
 rm -f "$root$prefix/bin/daos_bench"
@@ -58,6 +63,16 @@ done
 install -D -m 644 packaging/grafana/daos.json "$share/daos/grafana.json"
 install -m 644 packaging/containers/*.yaml packaging/prometheus/alerts.yml "$share/daos"
 packaging/licences.sh "$share/doc/daos"
+if [ -n "${SPDK_ENGINE:-}" ]; then
+    install -D -m 755 "$SPDK_ENGINE" "$spdk_engine"
+    mkdir -p "$share/doc/daos-server-spdk"
+    sources=${SPDK_WORK:-${CARGO_TARGET_DIR:-target}/spdk}/sources
+    # Whoever has installed another SPDK has its licences.
+    if [ -d "$sources" ]; then
+        cat "$sources"/{LICENSE,licenses/bsd-[23]-clause.txt} >"$share/doc/daos-server-spdk/COPYING.spdk"
+        cat "$sources"/dpdk/license/{README,exceptions.txt,bsd-[23]-clause.txt,isc.txt,mit.txt} >"$share/doc/daos-server-spdk/COPYING.dpdk"
+    fi
+fi
 mkdir -p "$etc/daos/certs"
 if [ -z "$root" ] && [ "$(id -u)" = 0 ] && [[ $prefix == /usr || $prefix == /usr/local ]]; then
     PATH=$PATH:/sbin ldconfig

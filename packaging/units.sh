@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # units.sh DIR PREFIX SYSCONFDIR: puts there the systemd units for programs in PREFIX/bin, with their configuration in SYSCONFDIR/daos.
+# With SPDK_ENGINE set, the server prepares its drives for SPDK.
 set -Eeuo pipefail
 trap 'echo "$0:$LINENO: failed: $BASH_COMMAND" >&2' ERR
 dir=$1
@@ -37,3 +38,7 @@ for unit in "$(dirname "$0")"/systemd/*.service; do
     daemon=$(basename "$unit" .service)
     adapt "$daemon" <"$unit" >"$dir/$daemon.service"
 done
+if [ -n "${SPDK_ENGINE:-}" ]; then
+    mkdir -p "$dir/daos_server.service.d"
+    adapt daos_server <"$(dirname "$0")/systemd/spdk.conf" >"$dir/daos_server.service.d/spdk.conf"
+fi
