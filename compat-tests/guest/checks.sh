@@ -5,10 +5,6 @@ class=$1
 # shellcheck source=compat-tests/guest/site.sh
 . "$(dirname "$0")/site.sh"
 
-passed() {
-    echo "== $1 ($SECONDS s)"
-}
-
 set_up_host
 sizes=(--scm-size 512M --nvme-size 3G)
 case $class in

@@ -12,25 +12,34 @@ eventually() {
     done
 }
 
+passed() {
+    echo "== $1 ($SECONDS s)"
+}
+
 have_joined() {
     [[ $(dmg system query) == *"0-1 "*Joined* ]]
 }
 
-set_up_host() {
+# set_up_system MODULE...
+set_up_system() {
     mkdir -p /lib/modules /etc/daos /var/log/daos /var/daos /run/daos_server /run/daos_agent
     ln -s "$MODULES"/lib/modules/* /lib/modules
-    modprobe -a dummy crc32_generic rdma_rxe rdma_ucm nvme virtio_blk nfit nd_pmem crc32c_generic ext4
+    modprobe -a "$@"
     hostname guest
     echo "127.0.0.1 localhost guest" >/etc/hosts
     ulimit -l unlimited -n 65536
     ip link set lo up
+    cd /run || return
+}
+
+set_up_host() {
+    set_up_system dummy crc32_generic rdma_rxe rdma_ucm nvme virtio_blk nfit nd_pmem crc32c_generic ext4
     ip link add fabric0 type dummy
     ip address add 192.0.2.1/24 dev fabric0
     ip link set fabric0 mtu 9000 up
     rdma link add rxe0 type rxe netdev fabric0
     daos_server certs generate /run/certificates >/dev/null
     cp -a /run/certificates/daosCA/certs /etc/daos
-    cd /run || return
 }
 
 # start_daos OPTION...: with these options of `config generate`.
