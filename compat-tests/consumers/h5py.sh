@@ -41,7 +41,7 @@ mkdir local box
 "${checks[@]}" local
 HDF5_DAOS_BYPASS_DUNS=1 "${checks[@]}" nowhere "mode a" "objects compared" "workers open"
 dfuse box tank box
-env -u DAOS_POOL "${checks[@]}" box "mode a" "paths in use" "file modes" "workers open" "copies leave" "refused truncation"
+env -u DAOS_POOL "${checks[@]}" box "mode a" "paths in use" "file modes" "workers open" "copies leave" "refused truncation" "scales are" "scales leave"
 "${checks[@]}" box "older entries" "native bytes"
 python3 "$here/h5py_launcher.py"
 

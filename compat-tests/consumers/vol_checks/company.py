@@ -1,5 +1,6 @@
 """Files of the connector in company: other processes, MPI ranks, native files, and the connector without daos_hdf5."""
 
+import fcntl
 import json
 import multiprocessing
 import os
@@ -378,6 +379,43 @@ def scales_are_attached_in_turn(path):
     at_once(attach, 3)
     with h5py.File(path) as f:
         expect([h5py.h5ds.is_attached(f[f"{number}"].id, f["scale"].id, 0) for number in range(18)], [True] * 18)
+
+
+@daos_check
+def scales_leave_locks_alone(path):
+    probe = [sys.executable, "-c", "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'r+'), fcntl.LOCK_EX | fcntl.LOCK_NB)", path]
+    with h5py.File(path, "w") as f, open(path, "r+") as entry:
+        fcntl.flock(entry, fcntl.LOCK_EX)
+        f.create_dataset("a", data=[1]).make_scale()
+        fcntl.lockf(entry, fcntl.LOCK_EX)
+        f.create_dataset("b", data=[1]).make_scale()
+        expect(b"BlockingIOError" in subprocess.run(probe, capture_output=True, check=False).stderr, True)
+        expect([f["a"].is_scale, f["b"].is_scale], [True, True])
+
+
+@daos_check
+def links_made_during_truncation_keep_their_file(path):
+    """The link comes when the draft has got the old file's attributes."""
+    kept = path + ".kept"
+    for _ in range(20):
+        with h5py.File(path, "w") as f:
+            f["x"] = 1
+        os.setxattr(path, "user.note", b"")
+        program = (
+            "import glob\nprint('ready', flush=True)\nwhile not os.path.exists(path + '.done'):\n"
+            "    for draft in glob.glob(os.path.join(os.path.dirname(path), '.daos_hdf5-*')):\n"
+            "        try: os.getxattr(draft, 'user.note'); os.link(path, path + '.kept'); sys.exit()\n"
+            "        except OSError: pass\n"
+        )
+        linker = started(program, path)
+        h5py.File(path, "w").close()
+        open(path + ".done", "w").close()
+        linker.wait()
+        os.remove(path + ".done")
+        if os.path.exists(kept):
+            with h5py.File(kept) as f:
+                expect(list(f), [] if os.path.samefile(path, kept) else ["x"])
+            os.remove(kept)
 
 
 @daos_check

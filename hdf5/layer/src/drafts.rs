@@ -20,18 +20,32 @@ pub struct Draft {
 }
 
 impl Draft {
-    pub fn beside(path: PathBuf) -> Draft {
-        Draft { hidden: hidden_beside(&path), path }
+    /// Fails if the directory can't be written: the connector's error would not say so.
+    pub fn beside(path: PathBuf) -> io::Result<Draft> {
+        let directory = c_path(path.parent().unwrap_or(&path));
+        // SAFETY: a string.
+        if unsafe { libc::faccessat(libc::AT_FDCWD, directory.as_ptr(), libc::W_OK, libc::AT_EACCESS) } != 0 {
+            return Err(io::Error::last_os_error());
+        }
+        Ok(Draft { hidden: hidden_beside(&path), path })
     }
 
     /// Gives it its name, unless that is taken.
     pub fn publish(&self) -> io::Result<()> {
         stamp(&self.hidden, &self.path);
         match rename(&self.hidden, &self.path, libc::RENAME_NOREPLACE) {
-            Err(error) if error.kind() == ErrorKind::InvalidInput => {
-                fs::hard_link(&self.hidden, &self.path).map(|()| _ = fs::remove_file(&self.hidden))
+            Err(error) if is_unsupported(&error) => {}
+            other => return other,
+        }
+        match fs::hard_link(&self.hidden, &self.path) {
+            Ok(()) => {
+                remove(&self.hidden);
+                Ok(())
             }
-            other => other,
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(error),
+            // Without hard links, two creators can both succeed.
+            Err(_) if fs::symlink_metadata(&self.path).is_err() => fs::rename(&self.hidden, &self.path),
+            Err(_) => Err(io::Error::from_raw_os_error(libc::EEXIST)),
         }
     }
 
@@ -51,8 +65,9 @@ impl Draft {
         self.inherit_from(&old);
         stamp(&self.hidden, &self.path);
         let aside = self.exchange()?;
-        // Another creator may have come in between. Native bytes over an entry are no reason to destroy what it names.
-        if has_container && fs::metadata(&aside).is_ok_and(|found| found.ino() == old.ino() && found.len() == 0) {
+        // Another creator or a hard link may have come in between. Native bytes over an entry are no reason to destroy what it names.
+        let is_unchanged = |found: fs::Metadata| found.ino() == old.ino() && found.nlink() == 1 && found.len() == 0;
+        if has_container && fs::metadata(&aside).is_ok_and(is_unchanged) {
             destroy_container(&aside);
         }
         remove(&aside);
@@ -70,7 +85,7 @@ impl Draft {
     /// Where the old file is afterwards.
     fn exchange(&self) -> io::Result<PathBuf> {
         match rename(&self.hidden, &self.path, libc::RENAME_EXCHANGE) {
-            Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {}
+            Err(error) if is_unsupported(&error) => {}
             other => return other.map(|()| self.hidden.clone()),
         }
         let aside = hidden_beside(&self.path);
@@ -97,6 +112,10 @@ fn stamp(hidden: &Path, path: &Path) {
     if let Ok(Some(entry)) = Entry::at(hidden) {
         entry.stamp_for(&Origin::Creator, path);
     }
+}
+
+fn is_unsupported(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported)
 }
 
 fn rename(from: &Path, to: &Path, flags: c_uint) -> io::Result<()> {

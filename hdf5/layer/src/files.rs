@@ -371,7 +371,7 @@ fn begin_draft(name: &CStr, flags: c_uint) -> Outcome<Option<Draft>> {
     let refuse = |error| failure(name, &error);
     match found(name) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return new_path(path(name), flags).map(|path| Some(Draft::beside(path))).map_err(refuse);
+            return new_path(path(name), flags).and_then(Draft::beside).map(Some).map_err(refuse);
         }
         Err(error) => return Err(refuse(error)),
         Ok(Found::Other) => return Ok(None),
@@ -385,8 +385,7 @@ fn begin_draft(name: &CStr, flags: c_uint) -> Outcome<Option<Draft>> {
             }
         }
     }
-    let path = writable(path(name)).and_then(|()| path(name).canonicalize()).map_err(refuse)?;
-    Ok(Some(Draft::beside(path)))
+    writable(path(name)).and_then(|()| path(name).canonicalize()).and_then(Draft::beside).map(Some).map_err(refuse)
 }
 
 /// The canonical path of a file that doesn't exist. As by `open`, a dangling symbolic link is followed unless the creation is exclusive.

@@ -27,6 +27,7 @@ pub struct File {
     pub forks: u32,
     /// Its entry, opened with `O_PATH`.
     pub entry: Option<std::os::fd::OwnedFd>,
+    pub entry_lock: crate::entry_lock::EntryLock,
     /// Its name, if the connector knows it by that of a draft.
     pub name: std::sync::OnceLock<std::ffi::CString>,
 }

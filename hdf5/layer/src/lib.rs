@@ -41,6 +41,7 @@ mod datasets;
 mod drafts;
 mod encodings;
 mod entries;
+mod entry_lock;
 mod errors;
 mod file_ids;
 mod files;

@@ -9,9 +9,9 @@ use crate::loader::{self, Library, fatal};
 use crate::types::{Id, Status};
 use crate::vol::Name;
 use std::ffi::{CStr, c_uint, c_void};
-use std::os::fd::AsRawFd;
+use std::io;
+use std::os::fd::AsFd;
 use std::ptr::NonNull;
-use std::{fs, io};
 
 fn high_level(name: &CStr) -> NonNull<c_void> {
     let library = loader::libraries_with(name).first().and_then(|path| Library::loaded(path));
@@ -26,11 +26,10 @@ macro_rules! in_turn {
         }
         $(#[unsafe(no_mangle)]
         unsafe extern "C" fn $name($dataset: Id $(, $parameter: $kind)*) -> Status {
-            match lock($dataset) {
-                // SAFETY: the contract.
-                Ok(_lock) => unsafe { original::$name($dataset $(, $parameter)*) },
-                Err(error) => errors::fail(Kind::File, "unable to lock the file for a change of scales", &error.to_string()),
-            }
+            // SAFETY: the contract.
+            with_lock($dataset, || unsafe { original::$name($dataset $(, $parameter)*) }).unwrap_or_else(|error| {
+                errors::fail(Kind::File, "unable to lock the file for a change of scales", &error.to_string())
+            })
         })*
     };
 }
@@ -42,18 +41,12 @@ in_turn! {
     fn H5DSset_scale(dataset: Id, name: Name);
 }
 
-/// `None` for a native file, for one without an entry, and for ranks that make the call together.
-fn lock(dataset: Id) -> io::Result<Option<fs::File>> {
+/// Native files, those without an entry, and ranks that make the call together need no lock.
+fn with_lock(dataset: Id, change: impl FnOnce() -> Status) -> io::Result<Status> {
     let handle = errors::silently(|| hdf5::is_daos(dataset).then(|| handles::get(H5VLobject(dataset)).ok())).flatten();
-    let Some(file) = handle.map(|handle| handle.file).filter(|file| file.ranks.is_alone()) else { return Ok(None) };
-    let Some(entry) = &file.entry else { return Ok(None) };
-    // Opened anew: forked processes would share the lock of an inherited descriptor. NFS wants it open for writing.
-    let path = format!("/proc/self/fd/{}", entry.as_raw_fd());
-    let lock = fs::File::options().write(true).open(&path).or_else(|_| fs::File::open(&path))?;
-    loop {
-        match lock.lock() {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            locked => return locked.map(|()| Some(lock)),
-        }
+    let file = handle.map(|handle| handle.file).filter(|file| file.ranks.is_alone());
+    match file.as_ref().and_then(|file| Some((&file.entry_lock, file.entry.as_ref()?))) {
+        Some((lock, entry)) => lock.hold(entry.as_fd(), change),
+        None => Ok(change()),
     }
 }

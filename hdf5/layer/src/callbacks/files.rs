@@ -10,6 +10,7 @@
 use super::access::{Temporary, handle_of};
 use super::{item, status};
 use crate::connector::{self, class};
+use crate::entry_lock::EntryLock;
 use crate::errors::{self, Outcome, called, opened};
 use crate::fork;
 use crate::handles::{self, File};
@@ -113,6 +114,7 @@ fn register(
             fork_depth: fork::depth(),
             forks: fork::count(),
             entry: entry(),
+            entry_lock: EntryLock::default(),
             name: OnceLock::new(),
         })
     };
