@@ -9,7 +9,8 @@ use crate::types::DEFAULT;
 use std::ffi::c_uint;
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The entry of a file that is being created.
@@ -67,7 +68,7 @@ impl Draft {
         let aside = self.exchange()?;
         // Another creator or a hard link may have come in between. Native bytes over an entry are no reason to destroy what it names.
         let is_unchanged = |found: fs::Metadata| found.ino() == old.ino() && found.nlink() == 1 && found.len() == 0;
-        if has_container && fs::metadata(&aside).is_ok_and(is_unchanged) {
+        if has_container && fs::metadata(&aside).is_ok_and(is_unchanged) && is_last_name(&aside) {
             destroy_container(&aside);
         }
         remove(&aside);
@@ -124,6 +125,28 @@ fn rename(from: &Path, to: &Path, flags: c_uint) -> io::Result<()> {
     {
         0 => Ok(()),
         _ => Err(io::Error::last_os_error()),
+    }
+}
+
+/// Replaces an entry by a copy, and tells whether the entry has gone with that. A `link` that found it by its old name may be under way,
+/// and only fails once it has no name at all.
+fn is_last_name(entry: &Path) -> bool {
+    let Ok(old) = fs::File::options().read(true).custom_flags(libc::O_PATH).open(entry) else { return false };
+    // NFS renames a file that is removed while it is open, so its count tells nothing.
+    if is_on_nfs(&old) {
+        return true;
+    }
+    let copy = hidden_beside(entry);
+    let is_replaced =
+        entries::copy_link(entry, &copy).and_then(|()| fs::rename(&copy, entry)).inspect_err(|_| remove(&copy));
+    is_replaced.is_ok() && !old.metadata().is_ok_and(|about| about.nlink() > 0)
+}
+
+fn is_on_nfs(file: &fs::File) -> bool {
+    // SAFETY: plain data, which the call fills in.
+    unsafe {
+        let mut about: libc::statfs = std::mem::zeroed();
+        libc::fstatfs(file.as_raw_fd(), &raw mut about) == 0 && about.f_type == libc::NFS_SUPER_MAGIC
     }
 }
 

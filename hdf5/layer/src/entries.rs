@@ -166,6 +166,17 @@ pub fn copy_attributes(from: &Path, to: &Path) {
     }
 }
 
+/// Creates an entry that names the container of another.
+pub fn copy_link(from: &Path, to: &Path) -> io::Result<()> {
+    let link = attribute(from, LINK)?.ok_or(io::ErrorKind::NotFound)?;
+    std::fs::File::create_new(to)?;
+    // SAFETY: strings, and a value of this size.
+    match unsafe { libc::setxattr(c_path(to).as_ptr(), LINK.as_ptr(), link.as_ptr().cast(), link.len(), 0) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
 fn attribute(path: &Path, name: &CStr) -> io::Result<Option<Vec<u8>>> {
     let mut value = vec![0u8; ATTRIBUTE_BYTES_MAX];
     // SAFETY: strings, and a buffer of this size.
