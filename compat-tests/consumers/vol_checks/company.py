@@ -12,7 +12,7 @@ import time
 import h5py
 import numpy as np
 
-from vol_checks import expect, raises
+from vol_checks import check, expect, raises
 from vol_checks.connector import daos_check, refused
 
 PRELUDE = "import ctypes, os, sys, h5py, numpy as np\npath = sys.argv[1]\n"
@@ -311,7 +311,7 @@ for mode in 'awa':
 """
 
 
-@daos_check
+@check(only=["daos" if h5py.get_config().mpi else "an h5py with MPI"])
 def ranks_share_a_file(path):
     with h5py.File(path + "-native", "w", driver="stdio") as f:
         f["x"] = 7

@@ -61,11 +61,7 @@ fn acquire(file: &fs::File) -> io::Result<bool> {
             Err((Some(libc::EAGAIN | libc::EACCES | libc::EINTR), _)) => {}
             Err((_, error)) => return Err(error),
         }
-        let holder = request(file, libc::F_OFD_GETLK, libc::F_WRLCK)?;
-        if c_int::from(holder.l_type) == libc::F_WRLCK
-            && u32::try_from(holder.l_pid) == Ok(std::process::id())
-            && holder.l_start != BYTE
-        {
+        if is_locked_by_this_process(file)? {
             return Ok(false);
         }
         if Instant::now() >= deadline {
@@ -75,6 +71,16 @@ fn acquire(file: &fs::File) -> io::Result<bool> {
         }
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// Such a lock is in the way of a descriptor's, but not of the process's own. FUSE doesn't tell a holder's PID here.
+fn is_locked_by_this_process(file: &fs::File) -> io::Result<bool> {
+    let holder = |command| {
+        request(file, command, libc::F_WRLCK)
+            .map(|lock| (c_int::from(lock.l_type) != libc::F_UNLCK).then_some(lock.l_start))
+    };
+    let (before, other, after) = (holder(libc::F_OFD_GETLK)?, holder(libc::F_GETLK)?, holder(libc::F_OFD_GETLK)?);
+    Ok(before.is_some_and(|start| start != BYTE) && other.is_none() && after == before)
 }
 
 fn request(file: &fs::File, command: c_int, kind: c_int) -> io::Result<libc::flock> {
