@@ -32,11 +32,22 @@ def signal_engines(system: System, number: int) -> None:
             os.kill(engine, number)
 
 
+def abandon(python: Python, call: str, timeout_s: float, **arguments: object) -> None:
+    """Has a change of the pool time out after it was sent. On a busy host a short timeout may end before that."""
+    for factor in (1, 3, 10):
+        with pytest.raises(ControlError) as raised:
+            python(call, pool="old", timeout_s=timeout_s * factor, **arguments)
+        assert raised.value.code == Code.TIMEDOUT, raised.value
+        if raised.value.uncertain:
+            return
+    pytest.fail(f"{call} was never sent")
+
+
 def test_abandoned_rename(system: System, python: Python) -> None:
     """The new label is reserved until it is known what has become of the rename."""
     signal_engines(system, signal.SIGSTOP)
     try:
-        python.fails(Code.TIMEDOUT, "", "set_pool_properties", uncertain=True, pool="old", properties={"label": "new"}, timeout_s=0.5)
+        abandon(python, "set_pool_properties", 2, properties={"label": "new"})
         python.fails(Code.EXIST, "being renamed", "create_pool", label="new", **SMALL)
     finally:
         signal_engines(system, signal.SIGCONT)
@@ -57,7 +68,7 @@ def test_abandoned_grant(system: System, python: Python) -> None:
         signal_engines(system, signal.SIGSTOP)
         resume = threading.Timer(0.5, signal_engines, (system, signal.SIGCONT))
         try:
-            python.fails(Code.TIMEDOUT, "", "update_pool_acl", uncertain=True, pool="old", entries=["A::joe@:rw"], timeout_s=0.3)
+            abandon(python, "update_pool_acl", 0.3, entries=["A::joe@:rw"])
         finally:
             resume.start()
         python("overwrite_pool_acl", pool="old", entries=["A::OWNER@:rw"])
