@@ -34,7 +34,7 @@ LAYERS = {
         "object::file::unused_body object::file::promotion object::file::change object::file::repair object::file::stream api"
     ),
     "hdf5/layer/src": (
-        "types vol loader random hdf5 errors libdaos fork ranks encodings selections datasets references store connector "
+        "types vol loader random hdf5 errors libdaos fork entry_lock ranks encodings selections datasets references store connector "
         "handles beside_native callbacks objects links contents copy mounts entries drafts files file_ids lookups maps scales plugin"
     ),
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
