@@ -340,12 +340,12 @@ impl Device {
         let Superblock { data_offset, cluster_bytes, .. } = self.shared.superblock;
         let state = self.shared.state();
         let Some(runs) = state.table.blobs.get(&id) else { return Ok(None) };
-        self.shared.is_mapped.store(true, Ordering::Relaxed);
         let place =
             |run: &Run| (data_offset + u64::from(run.first) * cluster_bytes, u64::from(run.count) * cluster_bytes);
         let remedy = "leave out --mem-ratio, or bind the drives with the role meta to the kernel's driver nvme";
         let no_file = || self.error(Der::NOTSUPPORTED, format!("metadata can't be paged to a drive of SPDK; {remedy}"));
         let file = self.shared.medium.file().ok_or_else(no_file)?.try_clone()?;
+        self.shared.is_mapped.store(true, Ordering::Relaxed);
         Ok(Some((file, runs.iter().map(place).collect())))
     }
 

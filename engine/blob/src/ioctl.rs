@@ -7,12 +7,12 @@ use std::os::fd::AsRawFd;
 /// `BLKDISCARD` of `linux/fs.h`, `NVME_IOCTL_ADMIN_CMD` of `linux/nvme_ioctl.h`.
 const DISCARD: libc::Ioctl = 0x1277;
 const NVME_ADMIN: libc::Ioctl = 0xc048_4e41_u32 as libc::Ioctl;
-pub(crate) const GET_LOG_PAGE: u8 = 0x02;
-const SMART_PAGE: u32 = 0x02;
+const GET_LOG_PAGE: u8 = 0x02;
+pub(crate) const SMART_PAGE: u32 = 0x02;
 /// Bytes of that page.
 pub(crate) const SMART_BYTES: usize = 512;
 /// Word 10 of the command that reads it.
-pub(crate) const SMART_COMMAND_WORD: u32 = SMART_PAGE | (SMART_BYTES as u32 / 4 - 1) << 16;
+const SMART_COMMAND_WORD: u32 = SMART_PAGE | (SMART_BYTES as u32 / 4 - 1) << 16;
 
 /// `struct nvme_passthru_cmd`.
 #[repr(C)]

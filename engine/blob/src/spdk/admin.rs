@@ -7,7 +7,9 @@ use super::attach::{Address, Attachment};
 use super::bdev::Bdev;
 use super::channel::Channel;
 use super::environment::{self, Mode};
+use super::smart;
 use super::sys::{Outcome, Thread};
+use crate::SpdkSettings;
 use daos_common::{Der, Result};
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_void};
@@ -45,6 +47,7 @@ pub(super) struct Drive {
 enum Order {
     Open(Address, Sender<Result<Arc<Drive>>>),
     Rescan(Address, Sender<()>),
+    ReadSmartLog(Arc<Drive>, Sender<smart::Page>),
     ShutDown(Sender<()>),
 }
 
@@ -85,9 +88,16 @@ impl Drive {
         }
     }
 
+    /// `None` if the controller refuses, or doesn't answer in time; it blocks.
+    pub(super) fn smart_log(self: &Arc<Drive>) -> Option<smart::Page> {
+        let (sender, answer) = channel();
+        _ = start(&self.address).ok()?.orders.send(Order::ReadSmartLog(self.clone(), sender));
+        answer.recv_timeout(SpdkSettings::current().1).ok()
+    }
+
     /// It ends once the caller has dropped it, or the drive closes.
     pub(super) fn new_channel(&self) -> Arc<Mutex<Channel>> {
-        let channel = Arc::<Mutex<Channel>>::default();
+        let channel = Arc::new(Mutex::new(Channel::new(&self.bdev)));
         self.channels.lock().unwrap_or_else(PoisonError::into_inner).push(channel.clone());
         channel
     }
@@ -181,6 +191,11 @@ impl Admin {
                     attachment.rescan(&self.thread);
                 }
             }
+            // SAFETY: only this thread closes a bdev, and only one that is closing.
+            Order::ReadSmartLog(drive, answer) if !drive.bdev.is_closing() => unsafe {
+                smart::begin(&drive.bdev, answer)
+            },
+            Order::ReadSmartLog(..) => {}
             Order::ShutDown(done) => (self.shutting_down, self.waiting) = (Some(done), Vec::new()),
         }
     }

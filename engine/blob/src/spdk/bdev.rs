@@ -33,6 +33,8 @@ pub(super) struct Events {
     pub(super) bytes: AtomicU64,
     /// It takes no more requests.
     pub(super) is_closing: AtomicBool,
+    /// A request was ended by a reset of the controller.
+    pub(super) was_reset: AtomicBool,
 }
 
 impl Bdev {
@@ -77,6 +79,13 @@ impl Bdev {
     }
 
     /// # Safety
+    /// On the admin thread, while it is open.
+    pub(super) unsafe fn controller(&self) -> Option<*mut sys::spdk_nvme_ctrlr> {
+        // SAFETY: the caller's promise.
+        unsafe { controller(self.descriptor) }
+    }
+
+    /// # Safety
     /// On the admin thread, once, when it is closing and has no channels.
     pub(super) unsafe fn close(&self) {
         // SAFETY: the caller's promise. No event comes afterwards.
@@ -111,15 +120,19 @@ unsafe fn check_format(bdev: *mut sys::spdk_bdev) -> Result<()> {
 
 /// # Safety
 /// On the admin thread, with an open descriptor of an NVMe or aio bdev.
-unsafe fn identity(descriptor: *mut sys::spdk_bdev_desc) -> Option<Identity> {
-    // SAFETY: only the NVMe module has a context, which is the namespace. The controller's Identify data has 4096 bytes.
-    let data: [u8; 72] = unsafe {
+unsafe fn controller(descriptor: *mut sys::spdk_bdev_desc) -> Option<*mut sys::spdk_nvme_ctrlr> {
+    // SAFETY: only the NVMe module has a context, which is the namespace.
+    unsafe {
         let namespace = sys::spdk_bdev_get_module_ctx(descriptor);
-        if namespace.is_null() {
-            return None;
-        }
-        sys::spdk_nvme_ctrlr_get_data(sys::spdk_nvme_ns_get_ctrlr(namespace.cast())).cast::<[u8; 72]>().read()
-    };
+        (!namespace.is_null()).then(|| sys::spdk_nvme_ns_get_ctrlr(namespace.cast()))
+    }
+}
+
+/// # Safety
+/// As [`controller`].
+unsafe fn identity(descriptor: *mut sys::spdk_bdev_desc) -> Option<Identity> {
+    // SAFETY: the controller's Identify data has 4096 bytes.
+    let data = unsafe { sys::spdk_nvme_ctrlr_get_data(controller(descriptor)?).cast::<[u8; 72]>().read() };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_matches([' ', '\0']).to_owned();
     Some(Identity { serial: text(&data[4..24]), model: text(&data[24..64]), firmware: text(&data[64..72]) })
 }

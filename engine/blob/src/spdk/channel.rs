@@ -1,14 +1,17 @@
 //! An SPDK thread with one I/O channel to one bdev. Its lane submits and polls; the admin thread polls it while that is idle, and ends it.
 
-use super::bdev::Bdev;
+use super::bdev::{Bdev, Events};
 use super::environment::threads_max;
 use super::sys::{self, Thread};
 use crate::command::Completion;
-use crate::ioctl::{GET_LOG_PAGE, SMART_BYTES, SMART_COMMAND_WORD};
 use std::cell::RefCell;
 use std::ffi::{c_int, c_void};
 use std::ptr::NonNull;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+/// NVMe's status types and codes of requests that a reset has ended: without a path, aborted, and with their queue deleted.
+const RESET_STATUSES: [(c_int, c_int); 3] = [(0, 6), (0, 7), (0, 8)];
 
 static THREADS: AtomicU64 = AtomicU64::new(0);
 
@@ -24,7 +27,6 @@ pub(crate) enum Operation {
     Write,
     Flush,
     Discard,
-    SmartLog,
 }
 
 /// One request to SPDK. Its completion has the slot, and `len` or a negative errno.
@@ -40,6 +42,7 @@ pub(super) struct Submission {
 
 #[derive(Default)]
 pub(super) struct Channel {
+    events: Arc<Events>,
     /// Both are made for the first request.
     thread: Option<Thread>,
     channel: Option<NonNull<sys::spdk_io_channel>>,
@@ -55,6 +58,10 @@ pub(super) struct Channel {
 unsafe impl Send for Channel {}
 
 impl Channel {
+    pub(super) fn new(bdev: &Bdev) -> Channel {
+        Channel { events: bdev.events.clone(), ..Channel::default() }
+    }
+
     /// Returns 0, or a negative errno; `ENOMEM` is for trying again later.
     ///
     /// # Safety
@@ -62,6 +69,13 @@ impl Channel {
     pub(super) unsafe fn submit(&mut self, bdev: &Bdev, submission: &Submission) -> c_int {
         if bdev.is_closing() {
             return -libc::ENODEV;
+        }
+        // The controller may have lost what its cache held. The device goes offline, and replays its WAL when it returns.
+        if submission.operation == Operation::Flush
+            && bdev.identity.is_some()
+            && self.events.was_reset.load(Ordering::SeqCst)
+        {
+            return -libc::EIO;
         }
         if self.thread.is_none() {
             self.thread = new_thread();
@@ -97,6 +111,10 @@ impl Channel {
         COMPLETED.with_borrow_mut(|completed| {
             assert!(completed.len() <= self.in_flight, "requests complete on their own channel");
             self.in_flight -= completed.len();
+            for completion in completed.iter_mut().filter(|it| it.result == -libc::ECONNRESET) {
+                self.events.was_reset.store(true, Ordering::SeqCst);
+                completion.result = -libc::EIO;
+            }
             self.completions.append(completed);
         });
     }
@@ -108,8 +126,11 @@ impl Channel {
                 // SAFETY: on its thread, and without requests.
                 thread.run(|| unsafe { sys::spdk_put_io_channel(channel.as_ptr()) });
             }
-            thread.exit();
-            self.is_ending = true;
+            // SPDK gives an exiting thread five seconds to release its channels, and a controller may take longer.
+            if !thread.has_channels() {
+                thread.exit();
+                self.is_ending = true;
+            }
         }
         self.poll();
         if let Some(thread) = self.thread.take() {
@@ -141,20 +162,21 @@ unsafe fn begin(bdev: &Bdev, channel: *mut sys::spdk_io_channel, submission: &Su
             Operation::Write => sys::spdk_bdev_write(descriptor, channel, memory, offset, len.into(), done, context),
             Operation::Flush => sys::spdk_bdev_flush(descriptor, channel, 0, crate::BLOCK, done, context),
             Operation::Discard => sys::spdk_bdev_unmap(descriptor, channel, offset, len.into(), done, context),
-            Operation::SmartLog => {
-                assert_eq!(len as usize, SMART_BYTES);
-                let mut words = [0u32; 16];
-                (words[0], words[1], words[10]) = (GET_LOG_PAGE.into(), u32::MAX, SMART_COMMAND_WORD);
-                let command = std::mem::transmute::<[u32; 16], sys::spdk_nvme_cmd>(words);
-                sys::spdk_bdev_nvme_admin_passthru(descriptor, channel, &command, memory, SMART_BYTES, done, context)
-            }
         }
     }
 }
 
 unsafe extern "C" fn completed(io: *mut sys::spdk_bdev_io, is_success: bool, context: *mut c_void) {
+    let (mut word, mut kind, mut code) = (0, 0, 0);
     // SAFETY: SPDK hands the request over to be freed.
-    unsafe { sys::spdk_bdev_free_io(io) };
-    let result = if is_success { context.addr() as u32 as i32 } else { -libc::EIO };
+    unsafe {
+        sys::spdk_bdev_io_get_nvme_status(io, &mut word, &mut kind, &mut code);
+        sys::spdk_bdev_free_io(io);
+    }
+    let result = match is_success {
+        true => context.addr() as u32 as i32,
+        false if RESET_STATUSES.contains(&(kind, code)) => -libc::ECONNRESET,
+        false => -libc::EIO,
+    };
     COMPLETED.with_borrow_mut(|completed| completed.push(Completion { slot: context.addr() >> 32, result }));
 }

@@ -120,10 +120,8 @@ impl Disk {
     }
 
     pub(crate) fn smart_log(&self) -> io::Result<[u8; SMART_BYTES]> {
-        let mut page = [0; SMART_BYTES];
         self.identity().ok_or(io::ErrorKind::Unsupported)?;
-        // SAFETY: the page has that many bytes.
-        unsafe { self.run(Operation::SmartLog, 0, page.as_mut_ptr(), SMART_BYTES as u64) }.map(|()| page)
+        self.drive.smart_log().ok_or_else(|| io::Error::other("the controller gives no SMART log"))
     }
 
     /// # Safety

@@ -95,7 +95,7 @@ impl Lane {
         let len = if moves_data { len.min(TRANSFER_BYTES_MAX) } else { len };
         let mut submission = Submission { slot: slot as u32, operation, offset, address, len };
         let mut bounce = None;
-        if moves_data && !is_dma {
+        if moves_data && !is_dma && !self.drive.bdev.is_closing() {
             let Some(taken) = self.take_bounce() else { return Err(request) };
             (submission.address, submission.len) = (taken.address(), len.min(BOUNCE_BYTES as u32));
             if operation == Operation::Write {
@@ -131,7 +131,7 @@ impl Lane {
         }
         let Some(index) = self.bounced.iter().position(|(request, _)| request.slot == slot) else { return };
         let (request, bounce) = self.bounced.swap_remove(index);
-        if request.operation != Operation::Write && result > 0 {
+        if request.operation == Operation::Read && result > 0 {
             assert!(result as u32 <= request.len, "no more is read than was asked for");
             // SAFETY: both have that many bytes, by the promise of `submit`.
             unsafe { request.address.copy_from_nonoverlapping(bounce.address(), result as usize) };

@@ -34,6 +34,7 @@ mod disk;
 pub(crate) mod dma;
 mod environment;
 mod lane;
+mod smart;
 mod sys;
 
 pub(crate) use bus_errors::guard_bus_errors;

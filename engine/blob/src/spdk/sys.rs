@@ -14,6 +14,11 @@ use std::ffi::{c_int, c_void};
 use std::ptr::NonNull;
 use std::rc::Rc;
 
+unsafe extern "C" {
+    /// Exported, but declared in a header that isn't installed.
+    fn spdk_thread_get_first_io_channel(thread: *mut spdk_thread) -> *mut spdk_io_channel;
+}
+
 /// What a negative errno means.
 pub(super) fn check(rc: c_int, what: &str) -> Result<()> {
     match rc {
@@ -70,7 +75,12 @@ impl Thread {
         }
     }
 
-    /// Has it end once its channels are released.
+    pub(super) fn has_channels(&self) -> bool {
+        // SAFETY: it lives, and no other system thread has it.
+        !unsafe { spdk_thread_get_first_io_channel(self.0.as_ptr()) }.is_null()
+    }
+
+    /// Has it end.
     pub(super) fn exit(&self) {
         // SAFETY: on itself.
         self.run(|| unsafe { spdk_thread_exit(self.0.as_ptr()) });
