@@ -26,7 +26,9 @@ qemu() {
 }
 
 begin_load() {
-    records write $(($(tail -n 1 /run/acknowledged | cut -d ' ' -f 2 | grep . || echo 0) + 1)) >>/run/acknowledged &
+    local last
+    last=$(tail -n 1 /run/acknowledged | cut -d ' ' -f 2)
+    records write $((last + 1)) >>/run/acknowledged &
     writer=$!
 }
 
@@ -82,6 +84,9 @@ refusals() {
     [ "$(driver_of $first)" = nvme ]
     daos_server nvme prepare --hugepages 0 $odd
     says "huge pages" daos_engine --inspect-drive $odd
+    sed '1a nr_hugepages: 8' /etc/daos/daos_server.yml >/run/few.yml
+    says "raise nr_hugepages" daos_server nvme prepare --config /run/few.yml
+    [ "$(driver_of $first)" = nvme ]
     daos_server nvme prepare --target-user nobody
     says "blocks of 8192 bytes" daos_engine --inspect-drive $odd
     [ "$(driver_of $first) $(driver_of $second) $(driver_of $other)" = "vfio-pci vfio-pci nvme" ]

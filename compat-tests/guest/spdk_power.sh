@@ -11,7 +11,7 @@ mount /dev/vda /var/daos
 configure 2 0000:01:00.0
 daos_server nvme prepare
 [ "$(driver_of 0000:01:00.0)" = vfio-pci ]
-start_server
+start_server env
 if [ "$cuts" = 0 ]; then
     dmg storage format
     create_pool

@@ -11,6 +11,7 @@ use daos_cli::{Outcome, Table};
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
 use serde_json::{Value, json};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// Without `--hugepages`, and without drives of SPDK in a configuration.
@@ -62,34 +63,78 @@ impl Selection {
 fn prepare(machine: &Machine, args: &NvmeArgs, pages: Option<u64>) -> Result<(u64, Vec<String>)> {
     let has_spdk = program(None).and_then(|engine| spdk::is_built_in(&engine)).unwrap_or(false);
     let config = if has_spdk { load_if_any(&args.storage.file)? } else { None };
-    let binds = has_spdk && !args.disable_vfio && config.as_ref().is_none_or(|config| config.spdk.may_bind);
-    let mut notes = Vec::new();
-    if binds {
-        let (selection, user) = (Selection::of(args, config.as_ref()), user_id(args.target_user.as_deref())?);
-        let found = selection.among(machine);
+    let selection = Selection::of(args, config.as_ref());
+    let (mut ready, mut failures) = (Vec::new(), Vec::new());
+    if has_spdk && !args.disable_vfio && config.as_ref().is_none_or(|config| config.spdk.may_bind) {
         let is_there = |address: &&String| machine.nvme().iter().any(|it| it.pci_address.eq_ignore_ascii_case(address));
         let absent = selection.allowed.iter().flatten().filter(|address| !is_there(address));
-        let absent =
-            absent.map(|address| Der::NONEXIST.err(format!("{address}: this host has no NVMe controller there")));
-        let refused = found.iter().filter_map(|it| give_to_spdk(machine, it, selection.allowed.is_some(), user).err());
-        notes = tolerate(args, absent.chain(refused))?;
+        failures.extend(
+            absent.map(|address| Der::NONEXIST.err(format!("{address}: this host has no NVMe controller there"))),
+        );
+        for controller in selection.among(machine) {
+            match Claim::of(machine, &controller, selection.allowed.is_some()) {
+                Ok(claim) => ready.push(claim),
+                Err(error) => failures.push(error.at(format!("{} keeps its driver", controller.pci_address))),
+            }
+        }
     }
-    if Selection::of(args, config.as_ref()).among(machine).iter().any(|it| it.driver == KERNEL_DRIVER) {
+    // First, so that the kernel keeps the drives if there are too few.
+    let (pages, shortage) = set_huge_pages(machine, config.as_ref(), &ready, pages)?;
+    let user = if ready.is_empty() { None } else { user_id(args.target_user.as_deref())? };
+    failures.extend(ready.into_iter().filter_map(|claim| claim.give_to_spdk(machine, user).err()));
+    let mut notes = tolerate(args, failures.into_iter())?;
+    notes.extend(shortage);
+    if selection.among(machine).iter().any(|it| it.driver == KERNEL_DRIVER) {
         notes
             .push("Devices with driver nvme are ready: engines use them through the kernel, without huge pages".into());
     }
+    Ok((pages, notes))
+}
+
+/// Returns their number, and a note if that is less than the engines could use.
+fn set_huge_pages(
+    machine: &Machine,
+    config: Option<&ServerConfig>,
+    claims: &[Claim],
+    asked: Option<u64>,
+) -> Result<(u64, Option<String>)> {
     let present = machine.huge_pages()?;
-    let default = config.map_or(Some(HUGE_PAGES_DEFAULT), |config| spdk::wanted_pages(machine, &config, present));
-    Ok((machine.set_huge_pages(pages.unwrap_or(present.total.max(default.unwrap_or(0))))?, notes))
+    let addresses = Vec::from_iter(claims.iter().map(|claim| claim.address.clone()));
+    let need = config.and_then(|config| spdk::needed_pages(machine, config, &addresses, present));
+    let Some(need) = need.filter(|_| asked.is_none()) else {
+        let default = if config.is_some() { 0 } else { HUGE_PAGES_DEFAULT };
+        return Ok((machine.set_huge_pages(asked.unwrap_or(present.total.max(default)))?, None));
+    };
+    // Pages in use are other programs', unless an engine runs.
+    let is_in_use = |it: &Nvme| machine.vfio_group(&it.pci_address).is_some_and(|group| is_open(&group));
+    let mut own = config.iter().flat_map(|config| &config.engines).flat_map(spdk::addresses);
+    let has_engine = own
+        .any(|address| machine.nvme().iter().any(|it| it.pci_address.eq_ignore_ascii_case(address) && is_in_use(it)));
+    let taken = if has_engine { 0 } else { present.total.saturating_sub(present.free) };
+    let shortage = machine.set_huge_pages(present.total.max(taken + need.wanted)).err();
+    let total = machine.huge_pages()?.total;
+    let available = total.saturating_sub(taken).min(need.wanted);
+    if available < need.least {
+        _ = machine.set_huge_pages(present.total);
+        let remedy =
+            shortage.map_or("raise nr_hugepages, or leave it out".to_owned(), |error| error.message().to_owned());
+        return Err(Der::NOMEM.err(format!(
+            "no controller was bound: the engines need {} huge pages, and can have {available}; {remedy}",
+            need.least
+        )));
+    }
+    Ok((total, shortage.map(|error| error.message().to_owned())))
 }
 
 fn reset(machine: &Machine, args: &NvmeArgs) -> Result<(u64, Vec<String>)> {
     let has_spdk = program(None).and_then(|engine| spdk::is_built_in(&engine)).unwrap_or(false);
-    let config = if has_spdk { load_if_any(&args.storage.file)? } else { None };
-    // Where no engine uses SPDK, a controller with its driver is somebody else's, such as a virtual machine's.
+    // Without SPDK it serves only to find drives that a removed engine has left.
+    let config = load_if_any(&args.storage.file).or_else(|error| if has_spdk { Err(error) } else { Ok(None) })?;
+    let selection = Selection::of(args, config.as_ref());
+    // Where no engine uses SPDK, a controller that nobody has named is somebody else's, such as a virtual machine's.
     let is_ours =
-        |it: &&Nvme| (has_spdk || args.pci_allow_list.is_some()) && [spdk::DRIVER, ""].contains(&it.driver.as_str());
-    let found = Selection::of(args, config.as_ref()).among(machine);
+        |it: &&Nvme| (has_spdk || selection.allowed.is_some()) && [spdk::DRIVER, ""].contains(&it.driver.as_str());
+    let found = selection.among(machine);
     let notes = tolerate(args, found.iter().filter(is_ours).filter_map(|it| give_to_kernel(machine, it).err()))?;
     match has_spdk && machine.nvme().iter().any(|it| it.driver == spdk::DRIVER) {
         true => Ok((machine.huge_pages()?.total, notes)),
@@ -107,29 +152,59 @@ fn tolerate(args: &NvmeArgs, failures: impl Iterator<Item = Error>) -> Result<Ve
     }
 }
 
-fn give_to_spdk(machine: &Machine, controller: &Nvme, is_named: bool, user: Option<u32>) -> Result<()> {
-    let address = &controller.pci_address;
-    let left = |error: Error| error.at(format!("{address} keeps its driver"));
-    let no_iommu =
-        || left(Der::NOTSUPPORTED.err("it has no IOMMU; switch that on in the firmware and the kernel's command line"));
-    let group = machine.vfio_group(address).ok_or_else(no_iommu)?;
-    if controller.driver != spdk::DRIVER {
-        for namespace in &controller.namespaces {
-            bdev::check_unused(namespace).map_err(left)?;
-            check_content(namespace, is_named).map_err(left)?;
+/// A controller that may be given to SPDK.
+struct Claim {
+    address: String,
+    group: PathBuf,
+    is_bound: bool,
+    /// Its block devices, open exclusively so that nobody mounts one meanwhile.
+    _namespaces: Vec<File>,
+}
+
+impl Claim {
+    fn of(machine: &Machine, controller: &Nvme, is_named: bool) -> Result<Claim> {
+        let no_iommu =
+            || Der::NOTSUPPORTED.err("it has no IOMMU; switch that on in the firmware and the kernel's command line");
+        let group = machine.vfio_group(&controller.pci_address).ok_or_else(no_iommu)?;
+        match controller.driver.as_str() {
+            KERNEL_DRIVER if !controller.namespaces.is_empty() => {}
+            KERNEL_DRIVER | spdk::DRIVER | "" if is_named => {}
+            KERNEL_DRIVER | spdk::DRIVER | "" => {
+                return Err(Der::BUSY.err("what it holds can't be seen; name its address to prepare it all the same"));
+            }
+            other => {
+                return Err(
+                    Der::BUSY.err(format!("it is bound to {other}; stop the program that uses it, and unbind it"))
+                );
+            }
         }
-        // It may be built in, or loaded; otherwise binding fails.
-        _ = std::process::Command::new("modprobe").arg(spdk::DRIVER).output();
-        if let Err(error) = machine.bind(address, Some(spdk::DRIVER)) {
-            _ = machine.bind(address, None);
-            return Err(left(error));
+        let namespaces =
+            controller.namespaces.iter().map(|path| bdev::open_exclusively(path)).collect::<Result<_>>()?;
+        controller.namespaces.iter().try_for_each(|namespace| check_content(namespace, is_named))?;
+        Ok(Claim {
+            address: controller.pci_address.clone(),
+            group,
+            is_bound: controller.driver == spdk::DRIVER,
+            _namespaces: namespaces,
+        })
+    }
+
+    fn give_to_spdk(self, machine: &Machine, user: Option<u32>) -> Result<()> {
+        let Claim { address, group, .. } = &self;
+        if !self.is_bound {
+            // It may be built in, or loaded; otherwise binding fails.
+            _ = std::process::Command::new("modprobe").arg(spdk::DRIVER).output();
+            if let Err(error) = machine.bind(address, Some(spdk::DRIVER)) {
+                _ = machine.bind(address, None);
+                return Err(error.at(format!("{address} keeps its driver")));
+            }
         }
+        // A killed engine leaves SPDK's lock, which no other user can open.
+        if !is_open(group) {
+            _ = std::fs::remove_file(PathBuf::from(format!("/var/tmp/spdk_pci_lock_{address}")));
+        }
+        std::os::unix::fs::chown(group, user, None).map_err(|error| Error::from(error).at(group.display()))
     }
-    // A killed engine leaves SPDK's lock, which no other user can open.
-    if !is_open(&group) {
-        _ = std::fs::remove_file(PathBuf::from(format!("/var/tmp/spdk_pci_lock_{address}")));
-    }
-    std::os::unix::fs::chown(&group, user, None).map_err(|error| Error::from(error).at(group.display()))
 }
 
 fn check_content(namespace: &str, is_named: bool) -> Result<()> {

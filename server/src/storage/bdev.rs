@@ -97,14 +97,6 @@ fn check_spdk(config: &ServerConfig, address: &str, force: bool) -> Result<()> {
     }
 }
 
-/// Checks that nothing uses a block device.
-///
-/// # Errors
-/// `BUSY`; what the system says.
-pub fn check_unused(path: &str) -> Result<()> {
-    open_exclusively(path).map(drop)
-}
-
 /// Size of a device: what the configuration says for a file, its own for a block device; 0 if that can't be found out.
 pub fn bytes(tier: &BdevTier, device: &str) -> u64 {
     if tier.bytes > 0 {
@@ -123,7 +115,9 @@ pub fn blank(path: &str) -> Result<()> {
     file.write_all(&vec![0; FRONT_BYTES]).and_then(|()| file.sync_all()).map_err(at(path))
 }
 
-fn open_exclusively(path: &str) -> Result<File> {
+/// # Errors
+/// `BUSY`: something uses it; what the system says.
+pub(crate) fn open_exclusively(path: &str) -> Result<File> {
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
         match File::options().read(true).write(true).custom_flags(libc::O_EXCL).open(path) {

@@ -201,6 +201,8 @@ pub fn write_nvme_conf(config: &ServerConfig, index: usize) -> Result<Option<Pat
     let engine = config.engines.get(index).filter(|engine| !engine.bdevs.is_empty());
     let Some((engine, home)) = engine.zip(config.superblock_dir(index)) else { return Ok(None) };
     let conf = NvmeConf::of(config, engine, ownership::neighbours(config, index).map(|device| device.path).collect());
+    // An engine of 0.3 with SPDK formats its drives when it finds this.
+    _ = std::fs::remove_file(home.join("daos_nvme.format"));
     let path = home.join(NVME_CONF);
     let text = serde_json::to_vec_pretty(&conf).map_err(|e| Der::MISC.err(e.to_string()))?;
     if std::fs::read(&path).is_ok_and(|old| old == text) {

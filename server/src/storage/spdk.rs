@@ -34,23 +34,39 @@ pub(super) fn has(machine: &Machine, address: &str) -> bool {
 }
 
 /// Those of an engine if SPDK drives any of its drives. A drive that is missing now may be SPDK's later, so all count.
-fn settings(machine: &Machine, engine: &EngineConfig) -> Option<SpdkSettings> {
+fn settings(machine: &Machine, engine: &EngineConfig, to_be_bound: &[String]) -> Option<SpdkSettings> {
     let (targets, drives) = (engine.targets, addresses(engine).count() as u32);
     let settings = SpdkSettings { targets, drives, share_bytes: None, iobuf: engine.spdk_iobuf };
-    addresses(engine).any(|address| has(machine, address)).then_some(settings)
+    let is_spdks =
+        |address: &String| has(machine, address) || to_be_bound.iter().any(|it| it.eq_ignore_ascii_case(address));
+    addresses(engine).any(is_spdks).then_some(settings)
 }
 
-fn all_settings(machine: &Machine, config: &ServerConfig) -> Vec<SpdkSettings> {
-    config.engines.iter().filter_map(|engine| settings(machine, engine)).collect()
+fn all_settings(machine: &Machine, config: &ServerConfig, to_be_bound: &[String]) -> Vec<SpdkSettings> {
+    config.engines.iter().filter_map(|engine| settings(machine, engine, to_be_bound)).collect()
 }
 
-/// The huge pages that the host should have for a configuration; `None` if SPDK drives none of its drives.
-pub(crate) fn wanted_pages(machine: &Machine, config: &ServerConfig, pages: HugePages) -> Option<u64> {
-    let all = all_settings(machine, config);
+/// The huge pages of a host's engines.
+pub(crate) struct Need {
+    /// With fewer, drives stay offline.
+    pub(crate) least: u64,
+    /// `nr_hugepages`, or its default.
+    pub(crate) wanted: u64,
+}
+
+/// `None` if SPDK drives none of the configuration's drives, even with those that are about to be bound.
+pub(crate) fn needed_pages(
+    machine: &Machine,
+    config: &ServerConfig,
+    to_be_bound: &[String],
+    pages: HugePages,
+) -> Option<Need> {
+    let all = all_settings(machine, config, to_be_bound);
     let sum = |bytes: fn(SpdkSettings) -> u64| all.iter().map(|it| bytes(*it).div_ceil(pages.page_bytes)).sum::<u64>();
     let affordable = machine.memory_bytes() / MEMORY_DIVISOR / pages.page_bytes;
-    let default = sum(SpdkSettings::wanted_bytes).min(affordable).max(sum(SpdkSettings::least_bytes));
-    (!all.is_empty()).then(|| config.spdk.huge_pages.unwrap_or(default))
+    let least = sum(SpdkSettings::least_bytes);
+    let default = sum(SpdkSettings::wanted_bytes).min(affordable).max(least);
+    (!all.is_empty()).then(|| Need { least, wanted: config.spdk.huge_pages.unwrap_or(default) })
 }
 
 /// Has a server of root set the huge pages aside, unless the administrator has chosen their number in another way. Whether they are
@@ -59,8 +75,9 @@ pub(crate) fn reserve_huge_pages(config: &ServerConfig) {
     let machine = Machine::here();
     let Ok(pages) = machine.huge_pages() else { return };
     let is_ours_to_set = rustix::process::geteuid().is_root() && (pages.total == 0 || config.spdk.huge_pages.is_some());
-    if let Some(wanted) = wanted_pages(&machine, config, pages).filter(|wanted| is_ours_to_set && *wanted > pages.total)
-        && let Err(error) = machine.set_huge_pages(wanted)
+    if let Some(need) =
+        needed_pages(&machine, config, &[], pages).filter(|need| is_ours_to_set && need.wanted > pages.total)
+        && let Err(error) = machine.set_huge_pages(need.wanted)
     {
         tracing::warn!("{error}");
     }
@@ -68,7 +85,8 @@ pub(crate) fn reserve_huge_pages(config: &ServerConfig) {
 
 /// An engine's part of the huge pages: what it needs, and of the rest by its targets.
 pub(super) fn share_bytes(machine: &Machine, config: &ServerConfig, engine: &EngineConfig) -> Option<u64> {
-    let (own, pages, all) = (settings(machine, engine)?, machine.huge_pages().ok()?, all_settings(machine, config));
+    let (own, pages, all) =
+        (settings(machine, engine, &[])?, machine.huge_pages().ok()?, all_settings(machine, config, &[]));
     let total = pages.total.min(config.spdk.huge_pages.unwrap_or(u64::MAX));
     let least = |settings: &SpdkSettings| settings.least_bytes().div_ceil(pages.page_bytes);
     let targets: u64 = all.iter().map(|it| u64::from(it.targets)).sum();
@@ -135,13 +153,13 @@ mod tests {
         let meminfo = "MemTotal: 4194304 kB\nHugePages_Total: 1000\nHugePages_Free: 9\nHugePages_Rsvd: 0\nHugepagesize: 2048 kB\n";
         std::fs::write(dir.path().join("proc/meminfo"), meminfo).unwrap();
         let pages = machine.huge_pages().unwrap();
-        assert_eq!(wanted_pages(&machine, &config, pages), Some(512));
+        assert_eq!(needed_pages(&machine, &config, &[], pages).map(|need| need.wanted), Some(512));
         for (limit, total) in [(None, 1000), (Some(100), 100), (Some(5000), 1000)] {
             config.spdk.huge_pages = limit;
             let shares = Vec::from_iter(config.engines.iter().map(|engine| share_bytes(&machine, &config, engine)));
             let [Some(small), Some(large), None] = shares[..] else { panic!("{shares:?}") };
             assert!((total - 1..=total).contains(&((small + large) / pages.page_bytes)), "{shares:?}");
-            let needed = all_settings(&machine, &config).into_iter().map(SpdkSettings::least_bytes);
+            let needed = all_settings(&machine, &config, &[]).into_iter().map(SpdkSettings::least_bytes);
             assert!(needed.zip([small, large]).all(|(needed, share)| needed <= share), "{shares:?}");
         }
     }
