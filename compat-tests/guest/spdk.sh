@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # spdk.sh STAGE [PART...]: an engine with SPDK on emulated NVMe controllers behind vfio-pci, in a QEMU guest without a network. No device
-# of the host is touched. DEVICE_SUITE names the tests of daos-blob, built with SPDK.
+# of the host is touched. DEVICE_SUITE names the tests of daos-blob, built with SPDK, and PREPARE the manual's command.
 # The parts are suite, setup and faults (spdk_checks.sh); power: CUTS (30) power cuts under load, on a drive with a volatile cache; and
 # unflushed: the same test fails if that drive ignores flushes.
 . "$(dirname "$0")/../../scripts/strict.sh"
@@ -13,6 +13,7 @@ here=$(realpath "$(dirname "$0")")
 "$here/../../scripts/install.sh" procps strace
 compile compat-tests/c/records.c
 cp "${DEVICE_SUITE:?names the tests of daos-blob}" "$work/device-suite"
+echo "${PREPARE:?is the first command of the manual}" '"$@"' | sed 's/user daos_server/user nobody/' >"$work/prepare.sh"
 
 machine+=(-machine q35 -m 8G -device "intel-iommu,intremap=on,aw-bits=48")
 for port in 1 2 3 4; do machine+=(-device "pcie-root-port,id=port$port,chassis=$port"); done

@@ -96,7 +96,7 @@ refusals() {
 # As the package's unit has it: the server isn't root.
 start_as_nobody() {
     daos_server scm prepare --target-user nobody
-    daos_server nvme prepare --target-user nobody "$@"
+    bash /guest/prepare.sh "$@"
     chown -R nobody /var/daos /var/log/daos /run/daos_server
     start_server setpriv --reuid nobody --regid nogroup --groups disk
 }

@@ -9,7 +9,8 @@ here=$(realpath "$(dirname "$0")")
 cd "$here/../.."
 cargo clippy -p daos-blob --features spdk --all-targets -- -D warnings
 DEVICE_SUITE=$(cargo test -p daos-blob --features spdk --lib --no-run --message-format json | grep -oP '"executable":"\K[^"]+')
-export DEVICE_SUITE
+PREPARE=$(grep -m 1 -oP '^\$ \K.*' "$PWD/docs/spdk.md")
+export DEVICE_SUITE PREPARE
 for part; do
     if [ "$part" = aio ]; then
         "$DEVICE_SUITE" --quiet --test-threads 1 tests::spdk::
