@@ -178,7 +178,7 @@ faults() {
     old=$(devices 'EVICTED|UNPLUGGED')
     qemu device_add nvme,id=nvme5,drive=disk5,serial=disk5,bus=port1
     eventually has_block_device $first
-    eventually says "nvme prepare $first" dmg pool query tank
+    eventually says "nvme prepare $first" dmg system health
     daos_server nvme prepare $first
     eventually devices NEW
     dmg storage replace nvme -l localhost --old-uuid "$old" --new-uuid "$(devices NEW)"

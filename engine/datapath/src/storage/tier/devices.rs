@@ -90,7 +90,7 @@ impl Tiers {
     pub(super) fn outage(&self, state: &State, slot: &Slot) -> DeviceFault {
         let (uuid, path) = (slot.record.uuid, slot.record.path.display());
         let found = state.candidate(&slot.record.path).map(|it| &it.found);
-        let fails = matches!(found, Some(Found::Unusable(it)) if ![Der::NONEXIST, Der::DF_INVAL].contains(&it.code()));
+        let fails = matches!(found, Some(Found::Unusable(it)) if ![Der::NONEXIST, Der::DF_INVAL, Der::NOTSUPPORTED].contains(&it.code()));
         let is_it = |it: &Found| it.uuid() == Some(uuid) && !it.is_foreign(&self.shared.owner);
         let is_there = slot.device.is_some() || state.candidates.iter().any(|it| is_it(&it.found));
         let cause = slot.device.as_ref().and_then(Device::offline).or(slot.failure.as_deref());
