@@ -67,11 +67,11 @@ suite() {
     passed "the same with SPDK: $costs, and no copy"
 }
 
-# system_calls BACKEND: those of the test's own thread, between its marks.
+# system_calls BACKEND: those of the test's own thread, between its three marks.
 system_calls() {
     rm -f /run/calls.*
     BLOB_BENCH=1 strace -ff -o /run/calls device-suite "tests::$1::small_transfers" >&2
-    grep -l '^getppid' /run/calls.* | xargs awk '/^getppid/ { if (marks++) print calls; calls = 0; next } { calls++ }' | xargs
+    grep -H -c '^getppid' /run/calls.* | sed -n 's/:3$//p' | xargs awk '/^getppid/ { if (marks++) print calls; calls = 0; next } { calls++ }' | xargs
 }
 
 refusals() {

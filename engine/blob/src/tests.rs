@@ -259,10 +259,11 @@ fn damage() {
     file.set_len(15 * MIB).unwrap();
     let error = Device::open(&device_at(&path)).unwrap_err();
     assert!(error.code() == Der::DF_INVAL && error.message().contains("truncated"), "{error}");
+    // SPDK's aio driver takes only files of whole blocks.
     file.set_len(6000).unwrap();
-    assert_eq!(code(blobs()), Some(Der::DF_INVAL));
-    file.set_len(0).unwrap();
     assert_eq!(code(blobs()), Some(if is_spdk() { Der::IO } else { Der::DF_INVAL }));
+    file.set_len(0).unwrap();
+    assert_eq!(code(blobs()), Some(Der::DF_INVAL));
 }
 
 /// Aim: a full device says so, space comes back, repeated creation and deletion are harmless.
