@@ -48,9 +48,9 @@ end_load() {
     verified=$(records verify /run/numbers)
 }
 
-# devices STATE: their UUIDs.
+# devices STATE: the UUID of the first. Advice below the table names others.
 devices() {
-    dmg storage query list-devices | grep -w -E "$1" | grep -o -E '[0-9a-f-]{36}'
+    grep -m 1 -w -E "$1" <<<"$(dmg storage query list-devices)" | grep -o -E '[0-9a-f-]{36}'
 }
 
 # The tests that are left out change the file behind a device, or start another process for it.
