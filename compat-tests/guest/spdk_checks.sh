@@ -158,6 +158,8 @@ faults() {
     start_server
     dmg storage format
     create_pool
+    # A container without redundancy would keep the new drive from being reintegrated.
+    daos container destroy tank files
     daos container create tank safe --properties rd_fac:1,rd_lvl:rank
     export DAOS_CONT=safe COPIES=2
     engines=$(pgrep -x daos_engine)
