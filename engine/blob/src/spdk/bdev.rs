@@ -6,7 +6,13 @@ use daos_common::{Der, Result};
 use std::ffi::{CStr, c_void};
 use std::ptr::null_mut;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, AtomicUsize, Ordering};
+
+/// The command register of a PCI device, and its bit that allows DMA.
+const PCI_COMMAND: u32 = 4;
+const BUS_MASTER: u16 = 4;
+/// The bit of the controller's status that is clear once it has been disabled.
+const READY: u32 = 1;
 
 pub(super) struct Bdev {
     /// Open until the admin thread has seen `is_closing`, and has ended all channels.
@@ -35,6 +41,32 @@ pub(super) struct Events {
     pub(super) is_closing: AtomicBool,
     /// A request was ended by a reset of the controller.
     pub(super) was_reset: AtomicBool,
+    /// Null for a file.
+    controller: AtomicPtr<sys::spdk_nvme_ctrlr>,
+}
+
+impl Events {
+    /// Makes the memory of aborted requests safe to use again. SPDK aborts them even if it couldn't disable the controller, which may
+    /// then still move their data: such a one loses its right to DMA, until it is attached anew.
+    ///
+    /// # Safety
+    /// The bdev is open.
+    pub(super) unsafe fn fence_controller(&self) {
+        let controller = self.controller.load(Ordering::Relaxed);
+        // SAFETY: a controller lives as long as its open bdevs, and any thread may read its registers.
+        if controller.is_null() || unsafe { sys::spdk_nvme_ctrlr_get_regs_csts(controller).raw } & READY == 0 {
+            return;
+        }
+        self.is_closing.store(true, Ordering::SeqCst);
+        let mut command = 0;
+        // SAFETY: as above; all our controllers are PCI devices. The calls fail only for one that is gone.
+        unsafe {
+            let device = sys::spdk_nvme_ctrlr_get_pci_device(controller);
+            if !device.is_null() && sys::spdk_pci_device_cfg_read16(device, &mut command, PCI_COMMAND) == 0 {
+                sys::spdk_pci_device_cfg_write16(device, command & !BUS_MASTER, PCI_COMMAND);
+            }
+        }
+    }
 }
 
 impl Bdev {
@@ -54,6 +86,7 @@ impl Bdev {
                 return Err(error);
             }
             events.bytes.store(size(bdev), Ordering::Relaxed);
+            events.controller.store(controller(descriptor).unwrap_or_default(), Ordering::Relaxed);
             Ok(Bdev {
                 has_cache: sys::spdk_bdev_has_write_cache(bdev),
                 can_discard: sys::spdk_bdev_io_type_supported(bdev, sys::SPDK_BDEV_IO_TYPE_UNMAP),

@@ -10,8 +10,10 @@ use std::ptr::NonNull;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// NVMe's status types and codes of requests that a reset has ended: without a path, aborted, and with their queue deleted.
-const RESET_STATUSES: [(c_int, c_int); 3] = [(0, 6), (0, 7), (0, 8)];
+/// NVMe's status type and code of a request that a reset has kept from being sent.
+const WITHOUT_PATH: (c_int, c_int) = (0, 6);
+/// Those of requests that the controller had, and hasn't answered: aborted, and with their queue deleted.
+const ABORTED: [(c_int, c_int); 2] = [(0, 7), (0, 8)];
 
 static THREADS: AtomicU64 = AtomicU64::new(0);
 
@@ -111,7 +113,13 @@ impl Channel {
         COMPLETED.with_borrow_mut(|completed| {
             assert!(completed.len() <= self.in_flight, "requests complete on their own channel");
             self.in_flight -= completed.len();
-            for completion in completed.iter_mut().filter(|it| it.result == -libc::ECONNRESET) {
+            if completed.iter().any(|it| it.result == -libc::ECONNABORTED) {
+                // SAFETY: the bdev stays open until this channel has ended.
+                unsafe { self.events.fence_controller() };
+            }
+            for completion in
+                completed.iter_mut().filter(|it| [libc::ECONNRESET, libc::ECONNABORTED].contains(&-it.result))
+            {
                 self.events.was_reset.store(true, Ordering::SeqCst);
                 completion.result = -libc::EIO;
             }
@@ -175,7 +183,8 @@ unsafe extern "C" fn completed(io: *mut sys::spdk_bdev_io, is_success: bool, con
     }
     let result = match is_success {
         true => context.addr() as u32 as i32,
-        false if RESET_STATUSES.contains(&(kind, code)) => -libc::ECONNRESET,
+        false if (kind, code) == WITHOUT_PATH => -libc::ECONNRESET,
+        false if ABORTED.contains(&(kind, code)) => -libc::ECONNABORTED,
         false => -libc::EIO,
     };
     COMPLETED.with_borrow_mut(|completed| completed.push(Completion { slot: context.addr() >> 32, result }));
