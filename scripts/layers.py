@@ -82,15 +82,7 @@ LAYERS = {
         "help options view interrupt latency files faults object_table attrs autotest default_classes backup check "
         "copy dfuse pool snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem unlinked"
     ),
-    "tools/dfuse/src": (
-        "sync log watchdog system_call short_reads pages page_writes appends "
-        "options caching convert reply signals wake outage truncation extension link_counts lock_flags lock_holders "
-        "background mount_helper borrowed lease in_flight pending "
-        "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog "
-        "readahead handles kernel overtaken revalidate views coherence locks write_back "
-        "tree deferred data files ioctl snapshots file_handles readdir answers "
-        "names open_files setattr locking shutdown service"
-    ),
+    "tools/dfuse/src": "base launch file container cache ops requests",
     "tools/dmg/src": "config log metrics size help context cmd cli",
     "tools/s3/src": "base auth store api server",
     "sim/src": (

@@ -1,88 +1,51 @@
 //! dfuse: mounts a POSIX container, a pool or a whole system as a file system of this machine.
 //!
-//! Requests come from the kernel through `fuser` ([`service`]) and are carried out by `daos_dfs` ([`tree`], [`files`]); libdaos
-//! caches metadata under leases ([`recalls`], [`coherence`]); without those the kernel does for a time ([`caching`], [`revalidate`]).
-//! `docs/files.md` has the guarantees.
+//! Requests come from the kernel through `fuser`, and are carried out by `daos_dfs`. libdaos caches metadata under leases; without those the
+//! kernel does for a time. `docs/files.md` has the guarantees.
+//!
+//! Each layer uses only those below it:
+//!
+//! | layer | what |
+//! |---|---|
+//! | [`requests`] | FUSE requests and their replies |
+//! | [`ops`] | operations on names, data and locks |
+//! | [`cache`] | inodes, open handles, and the coherence of the kernel's caches |
+//! | [`container`] | open containers and their leases |
+//! | [`mod@file`] | the state of one file |
+//! | [`launch`] | the command line, and the processes of a mount |
+//! | [`base`] | threads, queues, signals and conversions |
 #![forbid(unsafe_code)]
 
-mod answers;
-mod appends;
-mod background;
-mod borrowed;
-mod caching;
-mod catalog;
-mod claims;
-mod coherence;
-mod convert;
-mod data;
-mod deferred;
-mod extension;
-mod file_handles;
-mod files;
-mod forgotten;
-mod handle_file;
-mod handles;
-mod in_flight;
-mod inodes;
-mod ioctl;
-mod kernel;
-mod lease;
-mod link_counts;
-mod links;
-mod lock_access;
-mod lock_flags;
-mod lock_holders;
-mod locking;
-mod locks;
-mod log;
-mod mount_helper;
-mod names;
-mod open_files;
-mod options;
-mod outage;
-mod overtaken;
-mod page_writes;
-mod pages;
-mod pending;
-mod queues;
-mod readahead;
-mod readdir;
-mod recalls;
-mod reply;
-mod revalidate;
-mod rights;
-mod routes;
-mod service;
-mod setattr;
-mod short_reads;
-mod shutdown;
-mod signals;
-mod snapshot_list;
-mod snapshots;
-mod sync;
-mod system_call;
-mod threads;
-mod tree;
-mod truncation;
-mod views;
-mod volume;
-mod wake;
-mod watchdog;
-mod write_back;
+mod base;
+mod cache;
+mod container;
+mod file;
+mod launch;
+mod ops;
+mod requests;
 
-use answers::{Answers, Manner};
-use catalog::Catalog;
+use base::threads::Threads;
+use base::{convert, outage, signals};
+use cache::catalog::Catalog;
+use cache::{inodes, readahead};
+use container::handle_file;
+use container::volume::{Access, Volume};
 use daos_common::{Der, Error, Result};
 use daos_dfs::errno::Errno;
 use daos_dfs::mount::dfs::Moment;
 use daos_dfs::uns;
 use fuser::{Config, MountOption, Session, SessionACL};
-use locks::LockDesk;
-use mount_helper::Call;
+use launch::mount_helper::{self, Call};
+use launch::options::{self, Options, Wanted};
+use launch::{background, watchdog};
 use nix::sys::signal::{SigSet, Signal};
-use options::{Options, Wanted};
+use ops::locks::{self, LockDesk};
+use ops::tree::Tree;
+use ops::write_back::WriteBack;
+use requests::answers::{Answers, Manner};
+use requests::service::Service;
+use requests::shutdown;
 use rustix::fs::{AtFlags, CWD, StatxFlags};
-use service::Service;
 use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::os::fd::AsFd;
@@ -90,10 +53,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use threads::Threads;
-use tree::Tree;
-use volume::{Access, Volume};
-use write_back::WriteBack;
 
 /// Version of the library's interface that this is built for.
 const API_VERSION: &str = "2.8.0";

@@ -1,0 +1,441 @@
+//! Page cache state of one file: which version of it the kernel's pages are, and what an answer with attributes has to do about them.
+//!
+//! Pages are valid by a [`Version`], never by the mtime. This module only decides; [`crate::cache::coherence`] talks to the kernel.
+//!
+//! The rules follow from how Linux treats attributes in an answer:
+//!
+//! - It takes them only if no write, notification or other answer has *overtaken* them. The program sees them in any case.
+//! - If it takes another size or mtime, it drops all pages, but only after it has set the size. Until then, readers get the zeros
+//!   behind the old end.
+//!
+//! So stale pages are dropped by a notification, before the answer, and another notification brings a larger size. A smaller size and
+//! permissions can only come in an answer, which therefore must not be overtaken.
+
+use crate::file::short_reads::{Ending, ShortRead, ShortReads};
+use daos_common::Epoch;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::ops::attr::Stat;
+
+/// Why the kernel is told attributes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Occasion {
+    /// They come with a name, and may be older than the request. The kernel asks again if it needs better ones.
+    Entry,
+    /// A check of permissions, or a program's stat.
+    Look,
+    /// A lock was taken, or a copy begins. That answer has no attributes.
+    Lock,
+    /// It is about to read, or to seek to the end.
+    Read,
+    /// It has changed them. It takes this answer in any case, and may hold back its page writes until then.
+    Change,
+}
+
+/// Identifies the contents of a file. Either part is enough.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Version<G> {
+    /// Of its lease: it outlasts this mount's own writes.
+    pub generation: Option<G>,
+    pub epoch: Option<LastChange>,
+}
+
+/// The change counter of a file: the epoch of its last change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LastChange {
+    /// Any later change gets a higher one.
+    Settled(Epoch),
+    /// Another engine's clock may be behind it. A change that this hides shows when it has settled.
+    Recent(Epoch),
+}
+
+impl<G> Version<G> {
+    const UNKNOWN: Version<G> = Version { generation: None, epoch: None };
+}
+
+/// A point in the history of the pages.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct Mark {
+    drops: u64,
+    /// Answers that were overtaken on purpose.
+    overtaken: u64,
+    writes_ended: u64,
+    appends_ended: u64,
+    resizes: u64,
+}
+
+/// A file as the engines have told it.
+#[derive(Clone, Copy)]
+pub struct Seen<'a, G> {
+    pub stat: &'a Stat,
+    pub version: Version<G>,
+    /// The attributes are cached under the version's generation. Otherwise they may be from before it began.
+    pub is_promised: bool,
+    /// From before they were asked for.
+    pub asked: Mark,
+}
+
+/// How to answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Answer {
+    /// The kernel may cache the attributes.
+    Cached,
+    /// It has to ask again before it reads.
+    Uncached,
+    /// The same, with this mtime, which no program sees: its own to keep the pages, or another to drop them.
+    WithMtime(Time),
+    /// The answer is to be overtaken, so that the kernel keeps the pages.
+    Overtaken,
+}
+
+/// What comes next.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Step {
+    Answer(Answer),
+    /// Drop the pages.
+    Drop,
+    /// Drop them, and then raise the size.
+    DropAndExtend,
+}
+
+/// Whether a read or write goes through the pages.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Path {
+    Buffered,
+    Direct,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Permissions {
+    mode: u32,
+    uid: u32,
+    gid: u32,
+}
+
+impl Permissions {
+    fn of(stat: &Stat) -> Permissions {
+        Permissions { mode: stat.mode, uid: stat.uid, gid: stat.gid }
+    }
+}
+
+/// What the kernel has of a file. `G` is the generation of a lease.
+#[derive(Clone, Debug)]
+pub struct Pages<G> {
+    /// No page is older.
+    version: Version<G>,
+    /// There may be pages.
+    is_filled: bool,
+    /// Bounds of its size.
+    size_min: u64,
+    size_max: u64,
+    mtime: Time,
+    /// `None`: not known.
+    permissions: Option<Permissions>,
+    /// Those in the last answer, which it has if nothing has happened since that was asked for.
+    offered: Option<(Permissions, Mark)>,
+    writes_begun: u64,
+    now: Mark,
+    pub short_reads: ShortReads,
+}
+
+impl<G: Copy + Eq> Pages<G> {
+    /// Of a file that the kernel learns of with these attributes.
+    pub fn new(stat: &Stat) -> Pages<G> {
+        Pages {
+            version: Version::UNKNOWN,
+            is_filled: false,
+            size_min: stat.size,
+            size_max: stat.size,
+            mtime: stat.mtime,
+            permissions: Some(Permissions::of(stat)),
+            offered: None,
+            writes_begun: 0,
+            now: Mark::default(),
+            short_reads: ShortReads::default(),
+        }
+    }
+
+    pub fn mark(&self) -> Mark {
+        self.now
+    }
+
+    /// Whether there may be any.
+    pub fn is_filled(&self) -> bool {
+        self.is_filled
+    }
+
+    /// Whether there may be any from this offset on.
+    pub fn may_reach(&self, offset: u64) -> bool {
+        offset < self.size_max
+    }
+
+    /// Whether they were last found valid under a lease.
+    pub fn has_generation(&self) -> bool {
+        self.version.generation.is_some()
+    }
+
+    /// Whether they are up to date.
+    pub fn are_valid(&self, now: Version<G>) -> bool {
+        self.has_same_generation(now) || (now.epoch.is_some() && now.epoch == self.version.epoch)
+    }
+
+    fn has_same_generation(&self, now: Version<G>) -> bool {
+        now.generation.is_some() && now.generation == self.version.generation
+    }
+
+    /// Decides about an answer for an open file, on another occasion than a change. No drop is under way.
+    pub fn step(&mut self, seen: Seen<'_, G>, occasion: Occasion) -> Step {
+        assert_ne!(occasion, Occasion::Change, "a drop could wait for the answer to a change");
+        let stat = seen.stat;
+        if let Some((permissions, _)) = self.offered.take().filter(|(_, asked)| self.is_undisturbed(*asked)) {
+            self.permissions = Some(permissions);
+        }
+        let needs_permissions = occasion == Occasion::Look && Some(Permissions::of(stat)) != self.permissions;
+        let are_valid = self.are_valid(seen.version);
+        // Extending stores a byte, which must be one that no mapping can have changed.
+        let has_grown = stat.size > self.size_max;
+        let drop = if has_grown { Step::DropAndExtend } else { Step::Drop };
+        if occasion == Occasion::Lock {
+            return if has_grown || (self.is_filled && !are_valid) { drop } else { Step::Answer(Answer::Uncached) };
+        }
+        // It may be from before a write, and the kernel would take its size.
+        if occasion == Occasion::Entry && stat.size < self.size_max {
+            return Step::Answer(self.overtake());
+        }
+        // Under a lease it has grown by a write of this mount that is yet to end.
+        if are_valid && !has_grown {
+            // This mount's writes have gone through the pages, but have changed the mtime.
+            let hides_mtime = self.has_same_generation(seen.version) && self.is_filled && stat.mtime != self.mtime;
+            if seen.is_promised || self.has_same_generation(seen.version) {
+                self.version = seen.version;
+            }
+            return Step::Answer(match occasion {
+                Occasion::Read if hides_mtime => {
+                    let mtime = self.mtime;
+                    self.offer(seen, occasion);
+                    self.mtime = mtime;
+                    Answer::WithMtime(mtime)
+                }
+                _ if hides_mtime && !needs_permissions && stat.size <= self.size_min => self.overtake(),
+                _ => self.offer(seen, occasion),
+            });
+        }
+        if !self.is_filled && !has_grown {
+            self.version = seen.version;
+            return Step::Answer(self.offer(seen, occasion));
+        }
+        if occasion == Occasion::Entry {
+            return Step::Answer(self.overtake());
+        }
+        if self.now.drops != seen.asked.drops && !has_grown {
+            // All pages were read after the request came.
+            return Step::Answer(Answer::Uncached);
+        }
+        let needs_size = !has_grown && (stat.size < self.size_max || stat.size > self.size_min);
+        if (needs_size && self.is_undisturbed(seen.asked)) || needs_permissions {
+            return Step::Answer(self.leave_to_kernel(seen, occasion));
+        }
+        drop
+    }
+
+    /// Whether nothing that is known here has overtaken an answer to a request from then.
+    fn is_undisturbed(&self, asked: Mark) -> bool {
+        self.now == asked && self.writes_begun == asked.writes_ended
+    }
+
+    /// Notes an answer that is overtaken on purpose.
+    pub fn overtake(&mut self) -> Answer {
+        self.now.overtaken += 1;
+        Answer::Overtaken
+    }
+
+    /// Has the kernel drop stale pages when it takes the answer. It may not take it, so they still count as stale.
+    pub fn leave_to_kernel(&mut self, seen: Seen<'_, G>, occasion: Occasion) -> Answer {
+        let other_mtime = Time { nanos: self.mtime.nanos ^ 1, ..self.mtime };
+        self.offer(seen, occasion);
+        if occasion == Occasion::Read { Answer::WithMtime(other_mtime) } else { Answer::Uncached }
+    }
+
+    /// Notes attributes that the kernel takes unless they are overtaken.
+    fn offer(&mut self, Seen { stat, asked, .. }: Seen<'_, G>, occasion: Occasion) -> Answer {
+        let is_taken = occasion != Occasion::Entry && self.is_undisturbed(asked);
+        self.size_min = if is_taken { stat.size } else { self.size_min.min(stat.size) };
+        self.size_max = if is_taken { stat.size } else { self.size_max.max(stat.size) };
+        self.mtime = stat.mtime;
+        if self.permissions != Some(Permissions::of(stat)) {
+            self.permissions = None;
+            self.offered = (occasion != Occasion::Entry).then_some((Permissions::of(stat), asked));
+        }
+        Answer::Cached
+    }
+
+    /// Notes attributes that nothing can overtake.
+    pub fn told(&mut self, stat: &Stat) -> Answer {
+        self.size_min = stat.size;
+        self.size_max = stat.size;
+        self.mtime = stat.mtime;
+        self.permissions = Some(Permissions::of(stat));
+        self.offered = None;
+        Answer::Cached
+    }
+
+    /// Notes the attributes after a change by this mount.
+    pub fn changed(&mut self, stat: &Stat) {
+        self.now.resizes += 1;
+        self.short_reads.forget_versions();
+        self.told(stat);
+    }
+
+    /// Notes that all are about to be dropped. Later ones are of this version at least.
+    pub fn begin_drop(&mut self, seen: Option<Seen<'_, G>>) {
+        self.version = seen.map_or(Version::UNKNOWN, |seen| seen.version);
+        self.mtime = seen.map_or(self.mtime, |seen| seen.stat.mtime);
+        self.is_filled = false;
+        self.now.drops += 1;
+    }
+
+    /// Notes that the size is about to be raised, unless this mount has resized the file since it was seen.
+    pub fn begin_extension(&mut self, seen: Seen<'_, G>) -> bool {
+        let is_needed = self.now.resizes == seen.asked.resizes && seen.stat.size > self.size_max;
+        if is_needed {
+            self.extend(seen.stat.size)
+        } else {
+            self.outdate()
+        }
+        is_needed
+    }
+
+    /// Notes a request that the kernel may keep the data of.
+    pub fn begin_read(&mut self, path: Path) {
+        self.is_filled |= path == Path::Buffered;
+    }
+
+    /// Decides about a read that has met the file's end, which the kernel may take for its size.
+    pub fn end_short_read(&mut self, read: &ShortRead) -> Ending {
+        let end = read.missing.start;
+        self.size_min = self.size_min.min(end);
+        if !self.short_reads.is_truncated(read, self.size_max) {
+            return Ending::Short;
+        }
+        if self.short_reads.is_overtaken(read) {
+            return Ending::FromPast;
+        }
+        self.short_reads.note_short_answer(end);
+        // A larger size now has to wait until the zeros are dropped.
+        if self.may_reach(end) && self.writes_begun == self.now.writes_ended {
+            self.now.overtaken += 1;
+            self.size_max = end;
+            self.outdate();
+        }
+        Ending::Short
+    }
+
+    pub fn begin_write(&mut self, path: Path) {
+        self.begin_read(path);
+        self.writes_begun += 1;
+        self.short_reads.forget_versions();
+    }
+
+    pub fn end_write(&mut self) {
+        assert!(self.now.writes_ended < self.writes_begun, "each write ends once");
+        self.now.writes_ended += 1;
+        self.short_reads.forget_versions();
+    }
+
+    /// Notes that a write was an append, before its end.
+    pub fn note_append(&mut self) {
+        self.now.appends_ended += 1;
+        self.outdate();
+    }
+
+    pub fn has_append_since(&self, mark: Mark) -> bool {
+        self.now.appends_ended != mark.appends_ended
+    }
+
+    /// Notes that the kernel raises the size to at least this.
+    pub fn extend(&mut self, end: u64) {
+        self.size_min = self.size_min.max(end);
+        self.size_max = self.size_max.max(end);
+    }
+
+    /// Notes a change by this mount that they don't show. It has to be over, or they could be taken for valid again.
+    pub fn outdate(&mut self) {
+        self.version = Version::UNKNOWN;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stat(size: u64, epoch: Epoch) -> Stat {
+        Stat { size, object_epoch: epoch, ..Stat::default() }
+    }
+
+    fn step(pages: &mut Pages<u8>, stat: &Stat, generation: Option<u8>, occasion: Occasion) -> Step {
+        let version = Version { generation, epoch: Some(LastChange::Settled(stat.object_epoch)) };
+        pages.step(Seen { stat, version, is_promised: generation.is_some(), asked: pages.mark() }, occasion)
+    }
+
+    /// Pages of 100 bytes at epoch 1, in generation 1.
+    fn filled() -> Pages<u8> {
+        let mut pages = Pages::new(&stat(100, 1));
+        assert_eq!(step(&mut pages, &stat(100, 1), Some(1), Occasion::Read), Step::Answer(Answer::Cached));
+        pages.begin_read(Path::Buffered);
+        pages
+    }
+
+    /// Aim: with the same mtime throughout, only the generation or the epoch keeps pages.
+    #[test]
+    fn versions_decide() {
+        for (size, epoch, generation, expected) in [
+            (100, 1, None, Step::Answer(Answer::Cached)),
+            (100, 1, Some(2), Step::Answer(Answer::Cached)),
+            (100, 2, Some(1), Step::Answer(Answer::Cached)),
+            (100, 2, Some(2), Step::Drop),
+            (100, 2, None, Step::Drop),
+            (101, 2, None, Step::DropAndExtend),
+        ] {
+            assert_eq!(step(&mut filled(), &stat(size, epoch), generation, Occasion::Read), expected);
+        }
+    }
+
+    /// Aim: a smaller size and new permissions reach the kernel before a drop overtakes the next answer.
+    #[test]
+    fn some_answers_are_not_overtaken() {
+        for changed in [stat(50, 2), Stat { mode: 0o600, ..stat(100, 2) }] {
+            let mut pages = filled();
+            assert_eq!(step(&mut pages, &changed, None, Occasion::Look), Step::Answer(Answer::Uncached));
+            assert_eq!(step(&mut pages, &changed, None, Occasion::Look), Step::Drop);
+        }
+    }
+
+    /// Aim: new permissions are offered until no write has been near an answer.
+    #[test]
+    fn permissions_are_offered_again() {
+        let mut pages = filled();
+        let changed = Stat { mode: 0o600, ..stat(100, 2) };
+        for _ in 0..2 {
+            assert_eq!(step(&mut pages, &changed, None, Occasion::Look), Step::Answer(Answer::Uncached));
+            pages.begin_write(Path::Buffered);
+            pages.end_write();
+        }
+    }
+
+    /// Aim: no byte is stored within a size that the kernel may have taken.
+    #[test]
+    fn only_new_bytes_are_stored() {
+        let mut pages = filled();
+        let grown = Stat { mode: 0o600, ..stat(200, 2) };
+        pages.begin_write(Path::Buffered);
+        assert_eq!(step(&mut pages, &grown, None, Occasion::Look), Step::Answer(Answer::Uncached));
+        assert_eq!(step(&mut pages, &grown, None, Occasion::Lock), Step::Drop);
+    }
+
+    /// Aim: nothing is left to an answer that a write of this mount may overtake.
+    #[test]
+    fn a_write_overtakes() {
+        let mut pages = filled();
+        pages.begin_write(Path::Buffered);
+        assert_eq!(step(&mut pages, &stat(50, 2), None, Occasion::Read), Step::Drop);
+    }
+}
