@@ -47,15 +47,28 @@ def missing(text):
     return [wanted for wanted in WANTED if not any(part in text for part in wanted.split("|"))]
 
 
-def check_grouping(browser):
-    """A cause has one row with its remedy, in which the effects of its effects stand too."""
-    chain = [("host_down", ""), ("rank_down", "host_down: x"), ("targets_out", "rank_down: x")]
-    common = {"severity": "warning", "subject": "x", "age_s": 1, "detail": "<b>"}
-    conditions = [{**common, "kind": kind, "cause": cause, "remedy": f"mend {kind}"} for kind, cause in chain]
-    script = "showHealth(arguments[0]); return [...by('conditions').rows].map(row => [...row.cells].map(it => it.textContent))"
-    request = {"script": script, "args": [{"status": "warning", "conditions": conditions}]}
-    _, *rows = browser.ask("POST", f"{browser.session}/execute/sync", request)
-    assert [row[3:] for row in rows] == [["<b>", "rank_down: x; targets_out: x", "mend host_down"]], rows
+def check_faults(browser):
+    """A cause has one card with its remedy and all its effects. The worst come first, in colours, and a phone shows all of them."""
+    remedy = f"run `dmg storage replace nvme --old-uuid {'0' * 90}`"
+    faults = [("log", "", "notice"), ("clock", "", "warning"), ("host_down", "", "warning"), ("rank_down", "host_down: x", "warning"),
+              ("targets_out", "rank_down: x", "error")]
+    common = {"subject": "x", "age_s": 1, "detail": "<b>`<i>` `", "remedy": remedy}
+    conditions = [{**common, "kind": kind, "cause": cause, "severity": severity} for kind, cause, severity in faults]
+    script = """showHealth(arguments[0]);
+        const page = document.documentElement;
+        return [page.scrollWidth - page.clientWidth, [...by('conditions').children].map(card => ({
+            severity: card.querySelector('.badge').textContent,
+            colour: getComputedStyle(card.querySelector('.badge')).backgroundColor,
+            texts: [...card.querySelectorAll('dd')].map(it => it.textContent),
+            narrowest: Math.min(...[...card.querySelectorAll('dd')].map(it => it.clientWidth)),
+        }))]"""
+    browser.picture(500, 800)
+    request = {"script": script, "args": [{"status": "error", "conditions": conditions}]}
+    overflow, cards = browser.ask("POST", f"{browser.session}/execute/sync", request)
+    assert [card["severity"] for card in cards] == ["error", "warning", "notice"], cards
+    assert len({card["colour"] for card in cards}) == 3, cards
+    assert cards[0]["texts"] == ["<b><i> `", "rank_down: x; targets_out: x", remedy.replace("`", "")], cards
+    assert overflow == 0 and min(card["narrowest"] for card in cards) > 400, (overflow, cards)
 
 
 def main(url, folder=None):
@@ -74,7 +87,7 @@ def main(url, folder=None):
                 time.sleep(50)
                 Path(folder, "page.png").write_bytes(browser.picture(1000, 660))
                 Path(folder, "phone.png").write_bytes(browser.picture(500, 800))
-            check_grouping(browser)
+            check_faults(browser)
             browser.ask("DELETE", browser.session)
         finally:
             driver.kill()
