@@ -31,7 +31,7 @@ rm -f /run/%1.enabled /run/systemd/system/%1.d/upgrade.conf\
 Name:           daos-rs
 # What the packages provide sorts after every version of upstream.
 Epoch:          1
-Version:        0.3.0
+Version:        0.4.0
 Release:        1%{?dist}
 Summary:        DAOS object storage: what servers and clients share
 # Ours, then those of what is bundled: deny.toml has the list, and COPYING.* the texts.
