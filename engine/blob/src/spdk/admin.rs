@@ -23,6 +23,8 @@ const PAUSE_FIRST: Duration = Duration::from_micros(200);
 const PAUSE_LONGEST: Duration = Duration::from_millis(50);
 /// How long a controller without users stays attached. Attaching takes seconds, and an engine inspects, formats and opens in a row.
 const LINGER: Duration = Duration::from_secs(5);
+/// SPDK gives up on deleting a queue after 30 s.
+const QUEUE_DELETION_MAX: Duration = Duration::from_secs(20);
 /// How long the end of the process waits for controllers to shut down.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -115,8 +117,14 @@ impl Drive {
                 continue;
             }
             is_busy = true;
+            let began = Instant::now();
             if channel.end() {
                 self.channels.lock().unwrap_or_else(PoisonError::into_inner).retain(|it| !Arc::ptr_eq(it, &shared));
+            }
+            // The controller hasn't answered, and each further channel would wait as long.
+            if began.elapsed() > QUEUE_DELETION_MAX {
+                self.bdev.has_failed.store(true, Ordering::Relaxed);
+                break;
             }
         }
         is_busy
@@ -203,6 +211,12 @@ impl Admin {
     /// Whether there is more to do soon.
     fn round(&mut self) -> bool {
         let mut is_busy = self.thread.poll();
+        for stage in self.drives.values() {
+            if let Stage::Open { drive, .. } = stage {
+                // SAFETY: it is open in that stage.
+                unsafe { drive.bdev.watch_controller() };
+            }
+        }
         for (address, stage) in std::mem::take(&mut self.drives) {
             is_busy |= match &stage {
                 Stage::Open { drive, .. } => drive.tend_channels(),

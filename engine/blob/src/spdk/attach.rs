@@ -37,11 +37,11 @@ impl Address {
         if driver != "vfio-pci" {
             return Err(Der::NOTSUPPORTED.err(format!("it is bound to {driver}, not to vfio-pci; {remedy}")));
         }
-        if let Some(group) = link("iommu_group") {
-            let (group, access) =
-                (format!("/dev/vfio/{group}"), rustix::fs::Access::READ_OK | rustix::fs::Access::WRITE_OK);
-            if rustix::fs::access(&group, access).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
-                return Err(Der::NO_PERM.err(format!("this user may not open {group}; {remedy}, with --target-user")));
+        for name in link("iommu_group").into_iter().chain(["vfio".to_owned()]) {
+            let node = format!("/dev/vfio/{name}");
+            let access = rustix::fs::access(&node, rustix::fs::Access::READ_OK | rustix::fs::Access::WRITE_OK);
+            if access.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+                return Err(Der::NO_PERM.err(format!("this user may not open {node}; {remedy}, with --target-user")));
             }
         }
         Ok(Address::Pci(address))

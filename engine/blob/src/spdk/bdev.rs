@@ -11,8 +11,6 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, AtomicUsize, Ordering}
 /// The command register of a PCI device, and its bit that allows DMA.
 const PCI_COMMAND: u32 = 4;
 const BUS_MASTER: u16 = 4;
-/// The bit of the controller's status that is clear once it has been disabled.
-const READY: u32 = 1;
 
 pub(super) struct Bdev {
     /// Open until the admin thread has seen `is_closing`, and has ended all channels.
@@ -39,30 +37,49 @@ pub(super) struct Events {
     pub(super) bytes: AtomicU64,
     /// It takes no more requests.
     pub(super) is_closing: AtomicBool,
-    /// A request was ended by a reset of the controller.
-    pub(super) was_reset: AtomicBool,
+    /// Its controller can answer nothing any more.
+    is_fenced: AtomicBool,
     /// Null for a file.
     controller: AtomicPtr<sys::spdk_nvme_ctrlr>,
 }
 
 impl Events {
-    /// Makes the memory of aborted requests safe to use again. SPDK aborts them even if it couldn't disable the controller, which may
-    /// then still move their data: such a one loses its right to DMA, until it is attached anew.
+    /// If SPDK is resetting the controller or has given it up, closes the drive and takes the controller's right to DMA, until it is attached
+    /// anew. Returns whether that is so.
+    ///
+    /// A reset may empty the cache, so no later flush or read may succeed. And SPDK aborts requests even if it couldn't disable the
+    /// controller, which might still move their data after their memory is in use again.
     ///
     /// # Safety
     /// The bdev is open.
-    pub(super) unsafe fn fence_controller(&self) {
+    pub(super) unsafe fn fence_if_broken(&self) -> bool {
         let controller = self.controller.load(Ordering::Relaxed);
-        // SAFETY: a controller lives as long as its open bdevs, and any thread may read its registers.
-        if controller.is_null() || unsafe { sys::spdk_nvme_ctrlr_get_regs_csts(controller).raw } & READY == 0 {
-            return;
+        // SAFETY: a controller lives as long as its open bdevs. Both calls only read a field.
+        let is_broken = !controller.is_null()
+            && unsafe {
+                sys::spdk_nvme_ctrlr_is_failed(controller)
+                    || sys::spdk_nvme_ctrlr_get_admin_qp_failure_reason(controller) != sys::SPDK_NVME_QPAIR_FAILURE_NONE
+            };
+        if is_broken {
+            // SAFETY: the caller's promise.
+            unsafe { self.fence(controller) };
         }
+        is_broken
+    }
+
+    /// # Safety
+    /// The bdev is open, and that is its controller.
+    unsafe fn fence(&self, controller: *mut sys::spdk_nvme_ctrlr) {
         self.is_closing.store(true, Ordering::SeqCst);
+        self.is_fenced.store(true, Ordering::SeqCst);
         let mut command = 0;
-        // SAFETY: as above; all our controllers are PCI devices. The calls fail only for one that is gone.
+        // SAFETY: the caller's promise; all our controllers are PCI devices. The calls fail only for one that is gone.
         unsafe {
             let device = sys::spdk_nvme_ctrlr_get_pci_device(controller);
-            if !device.is_null() && sys::spdk_pci_device_cfg_read16(device, &mut command, PCI_COMMAND) == 0 {
+            if !device.is_null()
+                && sys::spdk_pci_device_cfg_read16(device, &mut command, PCI_COMMAND) == 0
+                && command & BUS_MASTER != 0
+            {
                 sys::spdk_pci_device_cfg_write16(device, command & !BUS_MASTER, PCI_COMMAND);
             }
         }
@@ -116,6 +133,25 @@ impl Bdev {
     pub(super) unsafe fn controller(&self) -> Option<*mut sys::spdk_nvme_ctrlr> {
         // SAFETY: the caller's promise.
         unsafe { controller(self.descriptor) }
+    }
+
+    /// Fences a controller that is being reset, or that is closed after a failed request, and keeps SPDK from waiting for its answers: that
+    /// has no timeout for a queue that is being made. A reset takes several polls of the admin thread, so none passes unseen.
+    ///
+    /// # Safety
+    /// On the admin thread, after each of its polls, while it is open.
+    pub(super) unsafe fn watch_controller(&self) {
+        // SAFETY: the caller's promise.
+        unsafe {
+            let Some(controller) = self.controller() else { return };
+            if !self.events.fence_if_broken() && self.is_closing() && self.has_failed.load(Ordering::Relaxed) {
+                self.events.fence(controller);
+            }
+            // Again and again, since SPDK answers with another reset.
+            if self.events.is_fenced.load(Ordering::SeqCst) && !sys::spdk_nvme_ctrlr_is_failed(controller) {
+                sys::spdk_nvme_ctrlr_fail(controller);
+            }
+        }
     }
 
     /// # Safety

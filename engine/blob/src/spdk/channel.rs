@@ -10,11 +10,6 @@ use std::ptr::NonNull;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// NVMe's status type and code of a request that a reset has kept from being sent.
-const WITHOUT_PATH: (c_int, c_int) = (0, 6);
-/// Those of requests that the controller had, and hasn't answered: aborted, and with their queue deleted.
-const ABORTED: [(c_int, c_int); 2] = [(0, 7), (0, 8)];
-
 static THREADS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
@@ -72,13 +67,6 @@ impl Channel {
         if bdev.is_closing() {
             return -libc::ENODEV;
         }
-        // The controller may have lost what its cache held. The device goes offline, and replays its WAL when it returns.
-        if submission.operation == Operation::Flush
-            && bdev.identity.is_some()
-            && self.events.was_reset.load(Ordering::SeqCst)
-        {
-            return -libc::EIO;
-        }
         if self.thread.is_none() {
             self.thread = new_thread();
         }
@@ -113,15 +101,9 @@ impl Channel {
         COMPLETED.with_borrow_mut(|completed| {
             assert!(completed.len() <= self.in_flight, "requests complete on their own channel");
             self.in_flight -= completed.len();
-            if completed.iter().any(|it| it.result == -libc::ECONNABORTED) {
+            if completed.iter().any(|it| it.result < 0) {
                 // SAFETY: the bdev stays open until this channel has ended.
-                unsafe { self.events.fence_controller() };
-            }
-            for completion in
-                completed.iter_mut().filter(|it| [libc::ECONNRESET, libc::ECONNABORTED].contains(&-it.result))
-            {
-                self.events.was_reset.store(true, Ordering::SeqCst);
-                completion.result = -libc::EIO;
+                unsafe { self.events.fence_if_broken() };
             }
             self.completions.append(completed);
         });
@@ -175,17 +157,8 @@ unsafe fn begin(bdev: &Bdev, channel: *mut sys::spdk_io_channel, submission: &Su
 }
 
 unsafe extern "C" fn completed(io: *mut sys::spdk_bdev_io, is_success: bool, context: *mut c_void) {
-    let (mut word, mut kind, mut code) = (0, 0, 0);
     // SAFETY: SPDK hands the request over to be freed.
-    unsafe {
-        sys::spdk_bdev_io_get_nvme_status(io, &mut word, &mut kind, &mut code);
-        sys::spdk_bdev_free_io(io);
-    }
-    let result = match is_success {
-        true => context.addr() as u32 as i32,
-        false if (kind, code) == WITHOUT_PATH => -libc::ECONNRESET,
-        false if ABORTED.contains(&(kind, code)) => -libc::ECONNABORTED,
-        false => -libc::EIO,
-    };
+    unsafe { sys::spdk_bdev_free_io(io) };
+    let result = if is_success { context.addr() as u32 as i32 } else { -libc::EIO };
     COMPLETED.with_borrow_mut(|completed| completed.push(Completion { slot: context.addr() >> 32, result }));
 }

@@ -32,6 +32,12 @@ struct Blocking {
     completions: Vec<Completion>,
 }
 
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.unlock();
+    }
+}
+
 impl Disk {
     /// # Errors
     /// `NONEXIST`; `NOTSUPPORTED`: another driver has it; `NO_PERM`; `NOMEM`: too few huge pages; `INVAL`: its blocks don't suit; `IO`.

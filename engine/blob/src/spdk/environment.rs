@@ -177,10 +177,10 @@ unsafe extern "C" fn log(
     unsafe { sys::vsnprintf(bytes.as_mut_ptr().cast(), bytes.len() as _, format, arguments) };
     let text = CStr::from_bytes_until_nul(&bytes).unwrap_or_default().to_string_lossy();
     // SAFETY: null or a string.
-    let is_about_sockets = !file.is_null() && unsafe { CStr::from_ptr(file) }.to_bytes().ends_with(b"sock.c");
+    let file = if file.is_null() { &[] } else { unsafe { CStr::from_ptr(file) }.to_bytes() };
     match level {
-        // Only NVMe over TCP has any.
-        _ if is_about_sockets => tracing::debug!("SPDK: {}", text.trim_end()),
+        // Sockets are for NVMe over TCP, and uevents for UIO: VFIO reports removals itself.
+        _ if file.ends_with(b"sock.c") || file.ends_with(b"pci_event.c") => tracing::debug!("SPDK: {}", text.trim_end()),
         ..=sys::SPDK_LOG_WARN => tracing::warn!("SPDK: {}", text.trim_end()),
         sys::SPDK_LOG_NOTICE => tracing::info!("SPDK: {}", text.trim_end()),
         _ => tracing::debug!("SPDK: {}", text.trim_end()),

@@ -19,7 +19,7 @@
 //! # Durability
 //!
 //! No write carries Force Unit Access. A drive with a volatile cache says so ([`Disk::has_cache`]), and its durable writes are followed by a
-//! flush.
+//! flush. A controller that SPDK resets may lose its cache, so it is fenced and attached anew.
 //!
 //! # Cost
 //!

@@ -1,23 +1,18 @@
-//! Reading a controller's SMART log. That doesn't go through a channel: a failed reset leaves admin commands unanswered until the controller
+//! Reading a controller's SMART log. That doesn't go through a channel: a reset leaves admin commands unanswered until the controller
 //! is detached, which waits for its channels.
 
-use super::bdev::{Bdev, Events};
+use super::bdev::Bdev;
 use super::sys;
 use crate::ioctl::{SMART_BYTES, SMART_PAGE};
 use std::ffi::c_void;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
 const ALL_NAMESPACES: u32 = u32::MAX;
-/// Status codes of a command that a reset has ended.
-const ABORTED: [u16; 2] = [7, 8];
 
 pub(super) type Page = [u8; SMART_BYTES];
 
 struct Query {
     page: Page,
-    events: Arc<Events>,
     answer: Sender<Page>,
 }
 
@@ -29,7 +24,7 @@ pub(super) unsafe fn begin(bdev: &Bdev, answer: Sender<Page>) {
     // SAFETY: the caller's promise. SPDK copies into the page before the callback, which frees the query.
     unsafe {
         let Some(controller) = bdev.controller() else { return };
-        let query = Box::into_raw(Box::new(Query { page: [0; SMART_BYTES], events: bdev.events.clone(), answer }));
+        let query = Box::into_raw(Box::new(Query { page: [0; SMART_BYTES], answer }));
         let (page, bytes) = ((&raw mut (*query).page).cast(), SMART_BYTES as u32);
         if sys::spdk_nvme_ctrlr_cmd_get_log_page(
             controller,
@@ -53,7 +48,5 @@ unsafe extern "C" fn ended(context: *mut c_void, completion: *const sys::spdk_nv
         unsafe { (Box::from_raw(context.cast::<Query>()), completion.cast::<u16>().add(7).read() >> 1 & 0x7ff) };
     if status == 0 {
         _ = query.answer.send(query.page);
-    } else if ABORTED.contains(&status) {
-        query.events.was_reset.store(true, Ordering::SeqCst);
     }
 }
