@@ -11,7 +11,8 @@ use daos_cli::{Outcome, Table};
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
 use serde_json::{Value, json};
-use std::fs::File;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Without `--hugepages`, and without drives of SPDK in a configuration.
@@ -71,8 +72,13 @@ fn prepare(machine: &Machine, args: &NvmeArgs, pages: Option<u64>) -> Result<(u6
         failures.extend(
             absent.map(|address| Der::NONEXIST.err(format!("{address}: this host has no NVMe controller there"))),
         );
+        let named_in = match (&args.pci_allow_list, &selection.allowed) {
+            (Some(_), _) => NamedIn::CommandLine,
+            (None, Some(_)) => NamedIn::Configuration,
+            (None, None) => NamedIn::Nothing,
+        };
         for controller in selection.among(machine) {
-            match Claim::of(machine, &controller, selection.allowed.is_some()) {
+            match Claim::of(machine, &controller, named_in) {
                 Ok(claim) => ready.push(claim),
                 Err(error) => failures.push(error.at(format!("{} keeps its driver", controller.pci_address))),
             }
@@ -152,6 +158,14 @@ fn tolerate(args: &NvmeArgs, failures: impl Iterator<Item = Error>) -> Result<Ve
     }
 }
 
+/// Where the address of a controller comes from. One in the configuration may have another drive after the buses were renumbered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NamedIn {
+    CommandLine,
+    Configuration,
+    Nothing,
+}
+
 /// A controller that may be given to SPDK.
 struct Claim {
     address: String,
@@ -162,13 +176,13 @@ struct Claim {
 }
 
 impl Claim {
-    fn of(machine: &Machine, controller: &Nvme, is_named: bool) -> Result<Claim> {
+    fn of(machine: &Machine, controller: &Nvme, named_in: NamedIn) -> Result<Claim> {
         let no_iommu =
             || Der::NOTSUPPORTED.err("it has no IOMMU; switch that on in the firmware and the kernel's command line");
         let group = machine.vfio_group(&controller.pci_address).ok_or_else(no_iommu)?;
         match controller.driver.as_str() {
             KERNEL_DRIVER if !controller.namespaces.is_empty() => {}
-            KERNEL_DRIVER | spdk::DRIVER | "" if is_named => {}
+            KERNEL_DRIVER | spdk::DRIVER | "" if named_in != NamedIn::Nothing => {}
             KERNEL_DRIVER | spdk::DRIVER | "" => {
                 return Err(Der::BUSY.err("what it holds can't be seen; name its address to prepare it all the same"));
             }
@@ -180,7 +194,7 @@ impl Claim {
         }
         let namespaces =
             controller.namespaces.iter().map(|path| bdev::open_exclusively(path)).collect::<Result<_>>()?;
-        controller.namespaces.iter().try_for_each(|namespace| check_content(namespace, is_named))?;
+        controller.namespaces.iter().try_for_each(|namespace| check_content(namespace, named_in))?;
         Ok(Claim {
             address: controller.pci_address.clone(),
             group,
@@ -203,17 +217,23 @@ impl Claim {
         if !is_open(group) {
             _ = std::fs::remove_file(PathBuf::from(format!("/var/tmp/spdk_pci_lock_{address}")));
         }
+        // It grants nothing without a group, and the kernel makes it so. But systemd makes it root's, until a rule of udev opens it again.
+        let container = group.with_file_name("vfio");
+        if user.is_some() && container.metadata().is_ok_and(|about| about.permissions().mode() & 0o006 != 0o006) {
+            std::fs::set_permissions(&container, Permissions::from_mode(0o666))
+                .map_err(|error| Error::from(error).at(container.display()))?;
+        }
         std::os::unix::fs::chown(group, user, None).map_err(|error| Error::from(error).at(group.display()))
     }
 }
 
-fn check_content(namespace: &str, is_named: bool) -> Result<()> {
+fn check_content(namespace: &str, named_in: NamedIn) -> Result<()> {
     match daos_blob::inspect(Path::new(namespace)) {
         Ok(Content::Formatted(found)) if found.blobs.iter().any(|blob| blob.kind == Kind::Memory) => {
             Err(Der::NOTSUPPORTED.err("it has a pool with --mem-ratio, which needs the kernel's driver"))
         }
-        Err(_) if !is_named => Err(Der::BUSY
-            .err(format!("{namespace} is neither blank nor of DAOS; name the address to bind it all the same"))),
+        Err(_) if named_in != NamedIn::CommandLine => Err(Der::BUSY
+            .err(format!("{namespace} is neither blank nor of DAOS; give the address to `daos_server nvme prepare` to bind it all the same"))),
         _ => Ok(()),
     }
 }

@@ -125,6 +125,10 @@ fn ask_engine<T: DeserializeOwned>(config: &ServerConfig, flag: &str, address: &
             Err(Der::IO.err(format!("{} {flag}: {}: {}", engine.display(), output.status, last_line(&output.stderr))))
         }
     };
+    if outcome.is_err() {
+        // DPDK's reasons.
+        String::from_utf8_lossy(&output.stderr).lines().for_each(|line| tracing::warn!("{address}: {line}"));
+    }
     outcome.map_err(|error| error.at(format!("bdev_list: {address}")))
 }
 
