@@ -5,6 +5,9 @@ here=$(realpath "$(dirname "$0")")
 image=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/guest
 mkdir -p "$image"
 cd "$image"
+# Guests may start side by side.
+exec 9>lock
+flock 9
 if [ ! -e vmlinuz ]; then
     package=$(apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: //p' | head -1)
     apt-get download -qq -o APT::Sandbox::User=root "$package" >&2

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # In the guest: a site's steps to two engines on verbs, with certificates, and nothing configured by hand.
 export PATH=$STAGE/bin:/guest:/usr/sbin:/usr/bin:/sbin:/bin LD_LIBRARY_PATH=$STAGE/lib DAOS_POOL=tank DAOS_CONT=files HOME=/root
-trap '[ $? = 0 ] || tail -n 15 /var/log/daos/*' EXIT
+trap '[ $? = 0 ] || { echo "failed: $BASH_COMMAND" >/var/log/daos/test.out; tail -n 15 /var/log/daos/*; }' EXIT
 
 # eventually COMMAND...: until it succeeds, for five minutes at most.
 eventually() {

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # spdk.sh STAGE [PART...]: an engine with SPDK on emulated NVMe controllers behind vfio-pci, in a QEMU guest without a network. No device
 # of the host is touched. DEVICE_SUITE names the tests of daos-blob, built with SPDK, and PREPARE the manual's command.
-# The parts are suite, setup and faults (spdk_checks.sh); power: CUTS (30) power cuts under load, on a drive with a volatile cache; and
-# unflushed: the same test fails if that drive ignores flushes.
+# The parts are suite, setup, faults and package, for which PACKAGES has the Debian packages (spdk_checks.sh); power: CUTS (30) power cuts
+# under load, on a drive with a volatile cache; and unflushed: the same test fails if that drive ignores flushes.
 . "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")
-[ $# -gt 0 ] || set -- suite setup faults power unflushed
+[ $# -gt 0 ] || set -- suite setup faults package power unflushed
 # shellcheck source=compat-tests/guest/host.sh
 . "$here/host.sh"
 "$here/../../scripts/install.sh" procps strace
@@ -75,6 +75,11 @@ unflushed() {
 for part in "$@"; do
     case $part in
     suite | setup | faults) checks "$part" ;;
+    package)
+        "$here/../../scripts/install.sh" systemd
+        cp "${PACKAGES:?has the packages}"/daos{,-server,-server-spdk,-client,-admin}_*.deb "$work"
+        checks package
+        ;;
     power) power_cuts ;;
     unflushed) unflushed ;;
     *) fail "there is no part $part" ;;

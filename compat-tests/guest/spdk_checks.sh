@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# spdk_checks.sh suite|setup|faults: in the guest, with the four controllers of spdk.sh.
+# spdk_checks.sh suite|setup|faults|package: in the guest, with the four controllers of spdk.sh.
 set -euo pipefail
 # shellcheck source=compat-tests/guest/spdk_site.sh
 . "$(dirname "$0")/spdk_site.sh"
@@ -82,15 +82,23 @@ refusals() {
     umount /mnt/used
     says "neither blank nor of DAOS" daos_server nvme prepare --ignore-config --pci-block-list "$second,$other,$odd" --hugepages 0
     [ "$(driver_of $first)" = nvme ]
+    modprobe pci-stub
+    echo pci-stub >/sys/bus/pci/devices/$odd/driver_override
+    [ ! -e /sys/bus/pci/devices/$odd/driver ] || echo $odd >/sys/bus/pci/devices/$odd/driver/unbind
+    echo $odd >/sys/bus/pci/drivers_probe
+    says "bound to pci-stub" daos_server nvme prepare $odd
+    echo $odd >/sys/bus/pci/drivers/pci-stub/unbind
     daos_server nvme prepare --hugepages 0 $odd
     says "huge pages" daos_engine --inspect-drive $odd
     sed '1a nr_hugepages: 8' /etc/daos/daos_server.yml >/run/few.yml
     says "raise nr_hugepages" daos_server nvme prepare --config /run/few.yml
     [ "$(driver_of $first)" = nvme ]
-    daos_server nvme prepare --target-user nobody
+    says "neither blank nor of DAOS" daos_server nvme prepare --target-user nobody
+    [ "$(driver_of $first)" = nvme ]
+    daos_server nvme prepare --target-user nobody $first
     says "blocks of 8192 bytes" daos_engine --inspect-drive $odd
     [ "$(driver_of $first) $(driver_of $second) $(driver_of $other)" = "vfio-pci vfio-pci nvme" ]
-    passed "a mounted drive, other data, no huge pages and odd blocks are refused"
+    passed "a mounted drive, other data, a third driver, no huge pages and odd blocks are refused"
 }
 
 # As the package's unit has it: the server isn't root.
@@ -152,6 +160,10 @@ is_whole() {
     has_disabled_targets 0 && [[ $(dmg pool query tank) == *"Rebuild done"* ]]
 }
 
+has_logged() { # has_logged ENGINE AFTER_LINE TEXT
+    [[ $(tail -n "+$(($2 + 1))" "/var/log/daos/engine$1.log") == *"$3"* ]]
+}
+
 faults() {
     DEVICE_TIMEOUT=15 configure 1 $first $second
     daos_server nvme prepare
@@ -173,6 +185,16 @@ faults() {
     eventually is_whole
     passed "a controller that hangs is reset, and taken back"
 
+    # A drive that is too slow for its timeout, and would come back from a reset.
+    mark=$(wc -l </var/log/daos/engine0.log)
+    qemu block_set_io_throttle nvme1 1 0 0 0 0 0
+    eventually has_logged 0 "$mark" 'Detected a timeout'
+    qemu block_set_io_throttle nvme1 0 0 0 0 0 0
+    eventually has_disabled_targets 1
+    await_writes
+    eventually is_whole
+    passed "a slow drive goes offline, and is taken back"
+
     qemu device_del nvme1
     eventually test ! -e /sys/bus/pci/devices/$first
     eventually has_disabled_targets 1
@@ -192,6 +214,45 @@ faults() {
     end_load
     [ "$(pgrep -x daos_engine)" = "$engines" ]
     passed "a drive is pulled and replaced under load, and then the other is pulled: $verified"
+}
+
+# systemctl ARGUMENT...: of the systemd that `package` has started.
+systemctl() {
+    nsenter --target "$(pgrep -o -x systemd)" --pid --mount --root --wd env -u LD_LIBRARY_PATH systemctl "$@"
+}
+
+# Nothing of the stage is used here.
+package() {
+    PATH=${PATH#*:}
+    unset LD_LIBRARY_PATH
+    dpkg --install --no-triggers /guest/daos{,-server,-server-spdk,-client,-admin}_*.deb
+    configure 2 "$first $second"
+    mount -t cgroup2 none /sys/fs/cgroup
+    container=other unshare --pid --fork --mount-proc /lib/systemd/systemd --unit=basic.target --show-status=no &
+    eventually systemctl is-active basic.target
+    systemctl start daos_server daos_agent
+    [ "$(driver_of $first) $(driver_of $second) $(driver_of $other)" = "vfio-pci vfio-pci nvme" ]
+    eventually dmg storage scan
+    dmg storage format
+    create_pool
+    begin_load && end_load
+    says "daos_server /usr/libexec/daos/spdk/daos_engine" ps -C daos_engine -o user:11=,args=
+    passed "the package's unit binds the drives, and its engine isn't root: $verified"
+
+    systemctl stop daos_server
+    says "nvme reset" dpkg --remove --no-triggers daos-server-spdk
+    daos_server nvme reset
+    eventually has_block_device $first && eventually has_block_device $second
+    # What udev does on a host.
+    chgrp disk /dev/nvme*n1 && chmod g+rw /dev/nvme*n1
+    usermod --append --groups disk daos_server
+    systemctl daemon-reload
+    systemctl start daos_server
+    eventually have_joined
+    begin_load && end_load
+    [ "$(driver_of $first)" = nvme ]
+    says "daos_server /usr/bin/daos_engine" ps -C daos_engine -o user:11=,args=
+    passed "without the package, the plain engine has the same drives: $verified"
 }
 
 set_up_system nvme crc32c_generic ext4
