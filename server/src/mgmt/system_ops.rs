@@ -5,8 +5,8 @@ use crate::base::time;
 use crate::node::server::Server;
 use crate::system::member::{Member, MemberState};
 use crate::system::properties::self_heal_policy;
-use crate::system::ranks;
-use crate::system::state::{Change, State};
+use crate::system::state::State;
+use crate::system::{membership, ranks};
 use daos_common::{Der, Result};
 use daos_proto::control::status::error_of;
 use daos_proto::ctl::{RanksReq, RanksResp};
@@ -104,7 +104,7 @@ impl Members {
         let failed = results.iter().any(|result| result.errored);
         if (request.kill || both) && (!failed || request.force) {
             results = self.on_hosts(&members, HostAction::Stop, request.force).await;
-            self.record(&results, MemberState::Stopped).await?;
+            self.record_stops(&members, &results).await?;
         }
         Ok(SystemStopResp { results, absentranks: selection.absent_ranks, absenthosts: selection.absent_hosts })
     }
@@ -179,12 +179,13 @@ impl Members {
         }
     }
 
-    /// Writes into the database what became of the ranks.
-    async fn record(&self, results: &[RankResult], next: MemberState) -> Result<()> {
+    /// Writes into the database which of `members` have stopped.
+    async fn record_stops(&self, members: &[Member], results: &[RankResult]) -> Result<()> {
         let system = self.server.replica()?;
-        for result in results.iter().filter(|result| !result.errored) {
-            let become_it = |state: &State| Ok(state.member_becoming(result.rank, next, "").map(Change::UpdateMember));
-            system.commit(become_it).await?;
+        let stopped: BTreeSet<u32> =
+            results.iter().filter(|result| !result.errored).map(|result| result.rank).collect();
+        for member in members.iter().filter(|member| stopped.contains(&member.rank)) {
+            system.commit(|state: &State| Ok(membership::on_stop(state, member))).await?;
         }
         Ok(())
     }

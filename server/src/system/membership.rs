@@ -11,6 +11,8 @@ use daos_proto::shared::RasEvent;
 use daos_proto::shared::ras_event::ExtendedInfo;
 use uuid::Uuid;
 
+const STOPPED_AND_EXCLUDED: &str = "it was stopped, and the other ranks went on without it";
+
 /// The RAS events that may change the database.
 pub const CHANGING_EVENTS: [u32; 3] = [events::ENGINE_DIED, events::SWIM_RANK_DEAD, events::POOL_REPS_UPDATE];
 
@@ -90,13 +92,25 @@ pub fn on_event(state: &State, event: &RasEvent) -> Result<Option<Change>> {
                 && properties::self_heal_policy(state).split(';').any(|word| word == "exclude") =>
         {
             let was_stopped = member.state == MemberState::Stopped;
-            let why = if was_stopped { "it was stopped, and the other ranks went on without it" } else { &event.msg };
+            let why = if was_stopped { STOPPED_AND_EXCLUDED } else { &event.msg };
             let excluded = state.member_becoming(event.rank, MemberState::Excluded, why);
             excluded.inspect(|_| tracing::warn!("rank {} is excluded: {}", event.rank, event.msg))
         }
         _ => None,
     };
     Ok(changed.map(Change::UpdateMember))
+}
+
+/// The change for an engine that an administrator has stopped; `before` is its record from before that. The other ranks may have reported
+/// it dead already.
+pub fn on_stop(state: &State, before: &Member) -> Option<Change> {
+    let now = state.members.get(&before.rank)?;
+    let was_overtaken = before.state == MemberState::Joined && now.state == MemberState::Excluded;
+    let changed = match was_overtaken && now.incarnation == before.incarnation {
+        true => state.member_becoming(before.rank, MemberState::Excluded, STOPPED_AND_EXCLUDED),
+        false => state.member_becoming(before.rank, MemberState::Stopped, ""),
+    };
+    changed.map(Change::UpdateMember)
 }
 
 /// Records which ranks have a pool's service now.

@@ -263,6 +263,26 @@ mod tests {
         assert_eq!(state.map_version, first + 2);
     }
 
+    /// Aim: a stopped rank is known as that, whether the stop or the report of its death is recorded first.
+    #[test]
+    fn a_stop_is_not_taken_for_a_death() {
+        let death = daos_proto::shared::RasEvent { id: events::SWIM_RANK_DEAD, incarnation: 1, ..Default::default() };
+        for order in [[true, false], [false, true]] {
+            let mut state = State::new("sys");
+            state.apply(&Change::AddMember(member(0))).unwrap();
+            for is_stop in order {
+                let change = if is_stop {
+                    membership::on_stop(&state, &member(0))
+                } else {
+                    membership::on_event(&state, &death).unwrap()
+                };
+                state.apply(&change.unwrap()).unwrap();
+            }
+            let Member { state: end, info, .. } = &state.members[&0];
+            assert!(*end == MemberState::Excluded && info.contains("it was stopped"), "{end:?}: {info}");
+        }
+    }
+
     /// Aim: labels are unique, pools are found by label and UUID, and only ready ones are served.
     #[test]
     fn pools_by_label_and_uuid() {
