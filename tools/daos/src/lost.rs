@@ -35,6 +35,7 @@ impl Tool {
                     Some(Der::DATA_LOSS.err("objects that are wholly lost can't be listed, but reading them fails"))
                 }
                 0 => None,
+                1 => Some(Der::DATA_LOSS.err("one file or directory is damaged")),
                 count => Some(Der::DATA_LOSS.err(format!("{count} files and directories are damaged"))),
             };
             if failure.is_none() {
