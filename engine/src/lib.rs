@@ -14,7 +14,8 @@
 //! Threads share nothing on the data path; they talk by posted jobs ([`daos_datapath::runtime::mailbox`]). A panic in any of them ends the
 //! process: half an engine is worse than none, and recovery is the same as after a kill.
 //!
-//! `README.md` beside this crate has its design and layers. It never calls the client library, and does no placement: a shard comes to the target that the client computed.
+//! `README.md` beside this crate has its design and layers. It never calls the client library. A request comes to the target that the client
+//! has computed; only background work, such as a rebuild, computes placement here.
 
 pub mod container;
 pub mod dispatch;

@@ -15,7 +15,7 @@
 //! - A lease counts only if every shard of the group that takes writes has granted it. So it survives the loss of a leader.
 //! - A rebuild reads from a target only when the leases of older pool maps have expired there. So new shards don't replace all old ones
 //!   within a term.
-//! - A target that opens its store holds back requests for one term.
+//! - A target that opens an existing store holds back requests to POSIX containers for one term.
 //!
 //! Both sides measure a term by monotonic clocks, and the holder starts before it asks.
 //!

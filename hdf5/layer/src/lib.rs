@@ -20,11 +20,13 @@
 //! | `beside_native` | keeping HDF5 from taking the connector's objects for native ones |
 //! | `callbacks`, `plugin` | the class that HDF5 registers |
 //! | `mounts`, `entries` | the redundancy of a mount; a file's entry, and copies of it |
+//! | `entry_lock`, `drafts` | a lock among a file's processes; a new file until it is complete |
 //! | `files` | which files go to the connector; errno |
 //! | `file_ids` | `H5F_OBJ_LOCAL` |
 //! | `links`, `objects` | deprecated calls that HDF5 serves only for native files |
 //! | `copy`, `contents` | `H5Ocopy`: the hierarchy; the values |
 //! | `lookups` | failures of DAOS that h5py would take for a missing name |
+//! | `scales` | dimension scales, changed by one process at a time |
 //! | `maps` | the one function of the map API that the connector calls |
 //!
 //! # Safety

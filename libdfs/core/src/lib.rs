@@ -2,8 +2,8 @@
 //!
 //! Called by `libdfs.so`, the C API of `daos_fs.h`; reaches storage through the exported C symbols of `libdaos.so` alone,
 //! by way of `daos_api`. Directories are objects whose dkeys are names, files are byte arrays; each module says which
-//! messages its calls cost. No call uses what it remembers without asking whether it still holds: every call sees what other
-//! clients did before it.
+//! messages its calls cost. Every call sees what other clients did before it: what it remembers, it uses only under a lease or as a
+//! precondition that the engine checks. A listing may have read ahead.
 #![forbid(unsafe_code)]
 
 pub mod admin;

@@ -1,4 +1,4 @@
-//! The interception libraries, `libioil.so` and `libpil4dfs.so`. `docs/files.md` has their variables, guarantees and limits.
+//! The interception libraries, `libioil.so` and `libpil4dfs.so`. `docs/interception.md` has their variables, guarantees and limits.
 //!
 //! One rule holds for every call: it is done right, or left to the kernel, or refused with an errno and a line on stderr.
 //!
