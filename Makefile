@@ -9,7 +9,7 @@
 # make test       unit and system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
 # make lint       format, linters, rustdoc and the book
 # make check      the linters and the unit tests: some minutes
-# make test-long  all other tests: hours
+# make test-long  all other tests, in up to six hours; it goes on where it stopped. ONLY="sim drills": those; SOAK=10: longer
 # make fixtures NAME=release  records stored systems, formats and interfaces that later versions have to keep
 #
 # make bench      figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
@@ -22,12 +22,13 @@
 # docs/contributing.md has the parts of each tier, which are targets too, and their settings.
 
 # What is installed or measured is optimised, unless PROFILE says otherwise.
-PROFILE ?= $(if $(filter packages install wheel tarball rpms bench io500,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter packages install wheel tarball rpms installs quickstart containers bench io500,$(MAKECMDGOALS)),release,dev)
 $(if $(filter dev demo release dist optimised,$(PROFILE)),,$(error PROFILE=$(PROFILE) is unknown: take dev, demo, release or dist))
 PACKAGES = $(CURDIR)/target/packages
 # Of docs, those with commands, in their order.
 PAGES = quickstart programs s3 monitoring
 STAGE = $(CURDIR)/target/stage$(if $(filter dev,$(PROFILE)),,-$(PROFILE))
+SHIPPED = $(CURDIR)/target/stage-release
 # The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `release`. `optimised` is another name of that.
 BUILT = $(patsubst dev,debug,$(PROFILE:optimised=release))
 CARGO_PROFILE = $(patsubst dist,release,$(PROFILE:optimised=release))
@@ -51,7 +52,7 @@ WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),$(WITHOUT_TESTS))
 # Runs a command that builds for glibc 2.28, in target/portable.
 PORTABLE = packaging/portable/toolchain.sh
 NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run $(WITH_TESTS) --cargo-profile $(CARGO_PROFILE)
-SIM = cargo run -q --release -p daos-sim --features planted --
+SIM = $(or $(CARGO_TARGET_DIR),target)/release/daos_sim
 
 # Properties get the same cases in each run, as other tests do from daos-seeds. `make soak` draws new ones.
 export PROPTEST_RNG_SEED ?= 1
@@ -62,9 +63,8 @@ export PATH := $(PATH):/usr/sbin:/sbin
 # The consumers that `make test` runs.
 CONSUMERS = pydaos s3 go control fio pil4dfs dfuse
 
-# What `make test-long` runs.
-LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-lives lives sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx mounts glibc installs aarch64 trees guest spdk refusals released-long from-git package-life copy-on-write
+# The steps of `make test-long`.
+LONG = $(shell awk '/^[a-z]/ { print $$1 }' scripts/long.tsv)
 
 .PHONY: help setup libfabric spdk-engine build stage harness check test test-long lint rustdoc unit system disk-drill histories-short abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
@@ -100,6 +100,19 @@ stage: build
 harness: WORKSPACE = $(WITH_TESTS)
 harness: setup stage
 
+# The builds that the long tests share.
+shipped: setup
+	@$(MAKE) --no-print-directory stage PROFILE=release
+
+shipped-portable:
+	@$(MAKE) --no-print-directory portable PROFILE=release
+
+simulator: setup
+	cargo build --release -p daos-sim --features planted
+
+old-release: setup
+	@scripts/old-release.sh 0.3
+
 check: lint unit
 
 # The system tests and the histories keep two cores busy by themselves. The other steps don't, and run in two lanes.
@@ -107,7 +120,7 @@ test: setup
 	@scripts/steps.py test setup "environments | libfabric" harness stage system histories-short "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
 
 test-long: setup
-	@scripts/steps.py test-long "$(LONG)"
+	@scripts/long.py $(ONLY)
 
 lint:
 	@scripts/setup.sh lint
@@ -153,17 +166,15 @@ lives: setup stage
 upgrade: setup stage
 	compat-tests/drills/upgrade.sh $(STAGE)
 
-ageing: setup
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	compat-tests/ageing/run.sh $(CURDIR)/target/stage-release $(PARTS)
+ageing: shipped
+	compat-tests/ageing/run.sh $(SHIPPED) $(PARTS)
 
 # All pasts side by side: each ends with half a minute of waiting for space.
 histories-short: harness
 	compat-tests/histories/run.sh $(STAGE) target/$(BUILT:dist=release)/api-models --seeds 2 --jobs 7
 
-histories: harness
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	compat-tests/histories/run.sh $(CURDIR)/target/stage-release target/$(BUILT:dist=release)/api-models \
+histories: harness shipped
+	compat-tests/histories/run.sh $(SHIPPED) target/$(BUILT:dist=release)/api-models \
 		--seeds $(or $(SEEDS),200) --first $(or $(FIRST),1) $(if $(PASTS),--pasts $(PASTS))
 
 abi: harness
@@ -182,9 +193,8 @@ fixtures: harness
 fuzz: setup
 	fuzz/run.sh $(or $(FUZZ_SECONDS),120)
 
-soak: setup
-	@$(MAKE) --no-print-directory harness PROFILE=release
-	scripts/soak.sh $(CURDIR)/target/stage-release
+soak: harness
+	scripts/soak.sh env $(NEXTEST) --profile soak
 
 tsan: stage
 	compat-tests/tsan/run.sh $(STAGE)
@@ -199,32 +209,32 @@ SIM_SEEDS = first=$(or $(FIRST),1); left=$(or $(SEEDS),1000); while [ $$left -gt
 		first=$$((first + count)); left=$$((left - count)); \
 	done
 
-sim: setup
+sim: simulator
 	$(call SIM_SEEDS)
 	$(call SIM_SEEDS,--lasting)
 
 # Small stores for the pool service: an old image of a host copies them whole.
 sim-disks: export DAOS_MD_CAP = 16
-sim-disks: setup
+sim-disks: simulator
 	$(call SIM_SEEDS,--disks)
 
 sim-services: export DAOS_MD_CAP = 16
-sim-services: setup
+sim-services: simulator
 	$(call SIM_SEEDS,--services)
 
 sim-background: export DAOS_MD_CAP = 16
-sim-background: setup
+sim-background: simulator
 	$(call SIM_SEEDS,--background)
 
 sim-leases: export DAOS_MD_CAP = 16
-sim-leases: setup
+sim-leases: simulator
 	$(call SIM_SEEDS,--leases)
 
 sim-lives: export DAOS_MD_CAP = 16
 sim-lives: export DAOS_REBUILD_DELAY = 5
 sim-lives: export DAOS_THIN_MEMORY = 1
 sim-lives: SEEDS ?= 500
-sim-lives: setup
+sim-lives: simulator
 	$(call SIM_SEEDS,--lives)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
@@ -238,7 +248,7 @@ mixed: setup
 	packaging/stage.sh $(STAGE)-next $(BUILT)
 	@$(MAKE) --no-print-directory faults ROUNDS=$(or $(ROUNDS),10) FAULTS="--beside $(STAGE)-next $(FAULTS)"
 
-sim-crossings: setup
+sim-crossings: simulator
 	$(SIM) crossings --every $(or $(EVERY),1)
 
 sim-planted: export DAOS_MD_CAP = 16
@@ -246,7 +256,7 @@ sim-planted: setup
 	sim/planted/run.sh --planted --seeds $(or $(SEEDS),2000)
 
 sim-growth: ENGINES ?= 8,16,32,64,128,256,512
-sim-growth: setup
+sim-growth: simulator
 	$(SIM) growth --engines $(ENGINES)
 
 memcheck: harness
@@ -293,8 +303,8 @@ copy-on-write: stage
 	compat-tests/installs/copy-on-write.sh $(STAGE)
 	DAOS_THIN_MEMORY=0 DAOS_MD_CAP=16 compat-tests/installs/copy-on-write.sh $(STAGE)
 
-package-life: stage
-	compat-tests/installs/life.sh $(STAGE) $(PARTS)
+package-life: shipped
+	OLD_STAGE=$${OLD_STAGE:-$$(scripts/old-release.sh 0.3)} compat-tests/installs/life.sh $(SHIPPED) $(PARTS)
 
 consumers-long: stage
 	compat-tests/consumers/romio.sh $(STAGE)
@@ -310,24 +320,23 @@ consumers-long: stage
 	compat-tests/consumers/nfs.sh $(STAGE)
 	compat-tests/consumers/grafana.sh
 
-fsx:
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	compat-tests/consumers/fsx.sh $(CURDIR)/target/stage-release
+fsx: shipped
+	compat-tests/consumers/fsx.sh $(SHIPPED)
 
 mounts: harness
 	MOUNT_SECONDS=$(or $(MOUNT_SECONDS),600) $(NEXTEST) --profile soak -E 'test(/^mount_contention::/) & binary(system)'
 
-guest: harness
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	API_MODELS=target/debug/api-models compat-tests/guest/run.sh $(CURDIR)/target/stage-release $(PARTS)
+guest: harness shipped
+	API_MODELS=target/debug/api-models compat-tests/guest/run.sh $(SHIPPED) $(PARTS)
 
 # The device suite and whole systems on SPDK's aio driver, and then on controllers in a guest.
 spdk: setup
 	@$(MAKE) --no-print-directory stage PROFILE=release SPDK=1
-	$(FIND_SPDK) && compat-tests/spdk/run.sh $(CURDIR)/target/stage-release $(PARTS)
+	$(if $(filter package,$(or $(PARTS),package)),@$(MAKE) --no-print-directory packages SPDK=1)
+	$(FIND_SPDK) && PACKAGES=$(PACKAGES) compat-tests/spdk/run.sh $(SHIPPED) $(PARTS)
 
-glibc: harness portable
-	compat-tests/consumers/glibc.sh $(STAGE) $(BUILT)
+glibc: harness shipped-portable
+	compat-tests/consumers/glibc.sh $(STAGE) release
 
 trees: harness
 	TREES_SEEDS=$(or $(SEEDS),50) TREES_FIRST=$(or $(FIRST),1) $(NEXTEST) --profile soak -E 'test(/^trees::/) & binary(system)'
@@ -390,13 +399,11 @@ containers: packages
 bench: stage
 	@tools/bench/run.sh $(STAGE) $(PARTS)
 
-bench-interception:
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	@tools/bench/interception.sh $(CURDIR)/target/stage-release
+bench-interception: shipped
+	@tools/bench/interception.sh $(SHIPPED)
 
-bench-s3:
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	@SPEED=1 compat-tests/consumers/s3.sh $(CURDIR)/target/stage-release $(or $(SYSTEM),--data-size 8G)
+bench-s3: shipped
+	@SPEED=1 compat-tests/consumers/s3.sh $(SHIPPED) $(or $(SYSTEM),--data-size 8G)
 
 bench-table:
 	@[ ! -e target/bench/results.json ] || LD_LIBRARY_PATH=target/stage-release/lib target/stage-release/bin/daos_bench table --into docs/performance.md
@@ -411,9 +418,8 @@ bench-rooms: setup
 	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-blob --bench device
 	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-wal --bench wal
 
-costs: setup
-	@$(MAKE) --no-print-directory stage PROFILE=release
-	compat-tests/costs/run.sh $(CURDIR)/target/stage-release $(PARTS)
+costs: shipped
+	compat-tests/costs/run.sh $(SHIPPED) $(PARTS)
 
 counts: setup
 	@cargo run -q --release -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)

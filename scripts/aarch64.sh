@@ -1,12 +1,10 @@
 #!/usr/bin/env bash
 # aarch64.sh CARGO_ARGUMENT...: `cargo check` for aarch64, with the C parts compiled; nothing is linked or run. Rust and the C compiler are
-# conda-forge's, in target/aarch64. The standard library is checked from its source, as not every release has one for that target there.
+# conda-forge's. The standard library is checked from its source, as not every release has one for that target there.
 . "$(dirname "$0")/strict.sh"
 cd "$(dirname "$0")/.."
 work=$PWD/target/aarch64
-tools=$work/toolchain
-rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-scripts/conda.sh "$tools" --no-deps "rust=$rust" "rust-std-x86_64-unknown-linux-gnu=$rust" "rust-src=$rust"
+tools=$(scripts/rust-src.sh)
 scripts/conda.sh "$work/c" gcc_impl_linux-aarch64=14 sysroot_linux-aarch64=2.28
 
 mkdir -p "$work/include"

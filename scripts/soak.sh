@@ -1,10 +1,7 @@
 #!/usr/bin/env bash
-# soak.sh STAGE: the randomised tests of `make test` with fresh seeds and at many times their length, built with the profile `optimised`.
-# About three hours. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
+# soak.sh COMMAND...: runs the tests of `make test` so that the randomised ones have fresh seeds, and many times their length.
+# About three hours, if they are optimised. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
 . "$(dirname "$0")/strict.sh"
-DAOS_STAGE=$(realpath "$1")
-export DAOS_STAGE
-cd "$(dirname "$0")/.."
 unset PROPTEST_RNG_SEED
 export FRESH_SEEDS=1
 
@@ -14,4 +11,4 @@ for setting in VOS_STEPS=10000000 VOS_HISTORY_STEPS=300000 VOS_CRASH_POINTS=1200
     length=$((${setting#*=} / ${SOAK_DIVISOR:-1}))
     export "${setting%=*}=$((length > 1 ? length : 2))"
 done
-cargo nextest run --workspace --lib --bins --tests --features daos-sim/planted --cargo-profile release --profile soak
+exec "$@"

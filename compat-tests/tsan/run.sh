@@ -2,7 +2,7 @@
 # The libraries and a C program under ThreadSanitizer, against a running system: run.sh STAGE [SOURCE.c]
 #   STAGE    a stage of the ordinary build: daos_server, headers
 #   SOURCE   default: compat-tests/c/eight_threads.c
-# Wants the standard library's sources (rustup component add rust-src) and clang. The standard
+# Wants the standard library's sources (rustup's rust-src, or micromamba) and clang. The standard
 # library is built instrumented as well: its locks are futexes, which helgrind and drd do not see.
 set -eu
 
@@ -15,8 +15,10 @@ triple=$(rustc -vV | sed -n 's/^host: //p')
 
 cd "$top"
 sysroot=$(rustc --print sysroot)
-[ -d "$sysroot/lib/rustlib/src/rust/library" ] || rustup component add rust-src ||
-    exec scripts/cannot-run.sh tsan "the toolchain has no rust-src, and rustup could not add it"
+if [ ! -d "$sysroot/lib/rustlib/src/rust/library" ]; then
+    sysroot=$(scripts/rust-src.sh)
+    PATH=$sysroot/bin:$PATH
+fi
 RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zsanitizer=thread" cargo build -Zbuild-std --target "$triple" --target-dir "$target" \
     -p libdaos -p libdaos-common -p libgurt
 built=$target/$triple/debug
