@@ -1,6 +1,7 @@
-"""A rolling upgrade from the release in OLD_STAGE by the commands of PAGE, while programs of both releases verify what they read.
+"""A rolling upgrade from the release in OLD_STAGE by the commands of PAGE, while programs and mounts of both releases verify
+what they read. The pool has a host that was retired under the old release.
 
-The hosts have no packages and no systemd: `apt-get` gives a host the new stage, and `systemctl` restarts its daemon. All other commands
+The hosts have no packages and no systemd: `apt-get` gives a host the new stage, and `systemctl` kills or restarts its daemon. All other commands
 run as they are printed. It is called like drills.py, by upgrade.sh.
 """
 
@@ -42,7 +43,7 @@ class Page:
         self.functions = "".join(re.findall(r"^\w+\(\) \{\n.*?^\}\n", text, re.MULTILINE | re.DOTALL))
 
     def follow(self, blocks, daemons=None, **variables):
-        """`daemons` has what restarts each unit of the host. Returns what the administrator is shown."""
+        """`daemons` has what each command of systemctl does on the host. Returns what the administrator is shown."""
         installed, shown = OLD, ""
         for block in blocks:
             if not block.startswith(("apt-get ", "systemctl ")):
@@ -56,17 +57,17 @@ class Page:
                     installed = NEW
                 else:
                     with using(installed):
-                        daemons[line.removeprefix("systemctl restart ")]()
+                        daemons[line.removeprefix("systemctl ")]()
         return shown
 
 
 class Load:
     """A program of a release that reads and overwrites its files."""
 
-    def __init__(self, top, name, release, container):
+    def __init__(self, top, name, release, command):
         self.name, self.out = name, top / f"{name}.out"
         with using(release), open(self.out, "w") as out, open(top / f"{name}.log", "w") as log:
-            self.process = subprocess.Popen(f"load run tank {container} {name} {HOT_FILES}".split(), stdout=out, stderr=log)
+            self.process = subprocess.Popen(command, stdout=out, stderr=log)
 
     def history(self):
         done = operations(self.out.read_text())
@@ -86,14 +87,35 @@ class Load:
 
 
 class Site(cluster.Site):
-    """Old programs work in an erasure-coded and in a replicated container, and a new one beside the first."""
+    """Programs and mounts of both releases work in an erasure-coded and in a replicated container."""
 
     def start_load(self):
         run("daos container create tank replicas --type POSIX --oclass RP_2G1 --dir-oclass RP_2G1 --file-oclass RP_2G1")
         assert self.files("put", container="replicas") == {}
         run("daos container create-snap tank files --snap before")
         loads = [("coded", OLD, "files"), ("copied", OLD, "replicas"), ("new", NEW, "files")]
-        self.loads = [Load(self.top, *load) for load in loads]
+        self.loads = [Load(self.top, name, release, f"load run tank {cont} {name} {HOT_FILES}".split()) for name, release, cont in loads]
+        self.mounts = {}
+        for name, release, container in [("old-coded", OLD, "files"), ("old-copied", OLD, "replicas"), ("new-coded", NEW, "files")]:
+            self.mount(name, release, container)
+        self.await_progress()
+
+    def mount(self, name, release, container):
+        """It stays mounted, with a program on it."""
+        point = self.mounts[name] = self.top / name
+        point.mkdir()
+        with using(release):
+            run(f"dfuse {point} tank {container}")
+        self.loads.append(Load(self.top, name, release, [sys.executable, Path(__file__).with_name("mount_load.py"), point / name]))
+
+    def retire(self, host):
+        """As the old release's manual has it."""
+        run(f"dmg system drain --ranks {host.rank}")
+        wait_for("the host is drained", lambda: (pool := self.pool()).get("disabled_targets") == 2 and pool["rebuild"]["state"] == "done")
+        host.stop()
+        run(f"dmg system exclude --ranks {host.rank}")
+        self.hosts.remove(host)
+        self.write_hostlist()
         self.await_progress()
 
     def await_progress(self):
@@ -125,7 +147,12 @@ class Site(cluster.Site):
         """The first so many hosts have the new release."""
         new = ask("version")["release_version"]
         found = [host.member()["release_version"] for host in self.hosts]
-        assert found == [new] * upgraded + [UNTOLD] * (len(self.hosts) - upgraded), found
+        assert found == [new] * upgraded + [old_release()] * (len(self.hosts) - upgraded), found
+
+
+def old_release():
+    with using(OLD):
+        return ask("version").get("release_version", UNTOLD)
 
 
 def restart(host):
@@ -138,29 +165,39 @@ def upgrade(site):
     page = Page()
     administrator, server, pool, client = page.steps
     with using(OLD):
-        site.start()
+        site.start(hosts=5)
+        site.retire(site.hosts[3])
+    first_version = ask("pool get-prop tank global_version")[0]["value"]
+    assert first_version == (4 if old_release() == UNTOLD else 5)
     page.follow(administrator)
     site.check_locks("before")
     for upgraded, host in enumerate(site.hosts):
         site.check_releases(upgraded)
-        if upgraded == len(site.hosts) - 1:
+        if upgraded == len(site.hosts) - 1 and first_version < 5:
             assert attempt("dmg pool upgrade tank").returncode == 1, "a pool with an old rank was upgraded"
-        page.follow(server, {"daos_server": lambda host=host: restart(host)}, host=host.address)
+        page.follow(server, {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
         site.await_progress()
     site.check_releases(len(site.hosts))
 
-    assert ask("pool get-prop tank global_version")[0]["value"] == 4
+    assert ask("pool get-prop tank global_version")[0]["value"] == first_version
     shown = page.follow(pool, pool="tank")
-    assert re.search(r"\(upgrade_status\) +completed", shown) and re.search(r"\(global_version\) +5", shown), shown
+    status = "completed" if first_version < 5 else "not started"
+    assert re.search(rf"\(upgrade_status\) +{status}", shown) and re.search(r"\(global_version\) +5", shown), shown
     site.await_progress()
 
+    page.follow(client, {"kill --signal=KILL daos_agent": site.agent.kill, "restart daos_agent": site.restart_agent})
+    site.mount("new-copied", NEW, "replicas")
+    site.await_progress()
     for load in site.loads:
         load.end()
-    page.follow(client, {"daos_agent": site.restart_agent})
 
 
 def verify(site):
     site.check_locks("after")
+    for kind in ["coded", "copied"]:
+        old, new = (site.mounts[f"{age}-{kind}"] for age in ["old", "new"])
+        for directory in [old.name, new.name]:
+            wait_for("both mounts show the same", lambda it=directory, old=old, new=new: attempt(f"diff -r {old / it} {new / it}").returncode == 0)
     for container in ["files", "replicas"]:
         for release in [OLD, NEW]:
             with using(release):
@@ -168,7 +205,8 @@ def verify(site):
         run(f"daos container check tank {container}")
     assert "before" in run("daos container list-snap tank files")
     with using(OLD):
-        assert ask("pool query tank")["disabled_targets"] == 0
+        assert ask("pool query tank")["disabled_targets"] == 2
+    assert site.pool()["state"] == "Ready"
     cluster.Site.await_health(site)
 
 
