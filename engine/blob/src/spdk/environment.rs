@@ -180,7 +180,9 @@ unsafe extern "C" fn log(
     let file = if file.is_null() { &[] } else { unsafe { CStr::from_ptr(file) }.to_bytes() };
     match level {
         // Sockets are for NVMe over TCP, and uevents for UIO: VFIO reports removals itself.
-        _ if file.ends_with(b"sock.c") || file.ends_with(b"pci_event.c") => tracing::debug!("SPDK: {}", text.trim_end()),
+        _ if file.ends_with(b"sock.c") || file.ends_with(b"pci_event.c") => {
+            tracing::debug!("SPDK: {}", text.trim_end())
+        }
         ..=sys::SPDK_LOG_WARN => tracing::warn!("SPDK: {}", text.trim_end()),
         sys::SPDK_LOG_NOTICE => tracing::info!("SPDK: {}", text.trim_end()),
         _ => tracing::debug!("SPDK: {}", text.trim_end()),
