@@ -149,9 +149,9 @@ def answered_writes():
             assert page[:1] == b"!", offset
 
 
-def long_writes():
+def long_writes(name):
     """The same while the kernel sends a write in several requests."""
-    here, _, reader = open_all("long", 0)
+    here, _, reader = open_all(name, 0)
     source, sink = os.pipe()
     os.write(here, RECORD[:32] * 128)
     writer = threading.Thread(target=lambda: [os.write(here, b"x" * (6 << 20)) for _ in range(6)])
@@ -161,7 +161,9 @@ def long_writes():
         assert os.sendfile(sink, reader, size - 1, 1) == 1 and os.read(source, 1) == b"x", size
 
 
-long_writes()
+for number in range(10):
+    long_writes(f"long{number}")
+    os.truncate(f"{sys.argv[2]}/long{number}", 0)
 strides()
 appends()
 sizes(0)

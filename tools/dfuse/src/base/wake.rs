@@ -9,6 +9,8 @@ pub const POLL_TIME: Duration = Duration::from_micros(200);
 const WAKE_TIME: Duration = Duration::from_millis(20);
 /// A thread that has run for so long without a request has left the call.
 const RUN_TIME: Duration = Duration::from_millis(2);
+/// The same between two requests of a write, where it gets and fills a MiB of pages. That is slow if a hypervisor has to map them.
+const COPY_TIME: Duration = Duration::from_millis(100);
 
 /// Watches a thread whose request has been answered.
 pub struct Wake {
@@ -16,6 +18,8 @@ pub struct Wake {
     answered: Instant,
     /// Its CPU time when it was first seen running.
     running_since: Option<Duration>,
+    /// How long it may run in its call without a request.
+    run_time: Duration,
 }
 
 /// How far such a thread has come.
@@ -31,14 +35,19 @@ pub enum Progress {
 
 impl Wake {
     pub fn new(thread: u32, answered: Instant) -> Wake {
-        Wake { thread, answered, running_since: None }
+        Wake { thread, answered, running_since: None, run_time: RUN_TIME }
+    }
+
+    /// As [`Wake::new`], if its call goes on with further requests.
+    pub fn within_call(thread: u32, answered: Instant) -> Wake {
+        Wake { run_time: COPY_TIME, ..Wake::new(thread, answered) }
     }
 
     /// Looks at the thread once.
     pub fn progress(&mut self) -> Progress {
         let has_left = match (signals::is_running(self.thread), cpu_time(self.thread)) {
-            (Some(true), Some(now)) => now >= *self.running_since.get_or_insert(now) + RUN_TIME,
-            (Some(true), None) => self.answered.elapsed() >= WAKE_TIME,
+            (Some(true), Some(now)) => now >= *self.running_since.get_or_insert(now) + self.run_time,
+            (Some(true), None) => self.answered.elapsed() >= WAKE_TIME.max(self.run_time),
             (Some(false), _) => {
                 self.running_since = None;
                 return Progress::Asleep;

@@ -73,7 +73,8 @@ impl Extensions {
         let Some(write) = locked(&self.0).clone().filter(is_wanted) else { return };
         let is_it = |last: &Arc<Write>| Arc::ptr_eq(last, &write);
         let answered = write.answered.wait();
-        let mut wake = Wake::new(write.thread, *answered);
+        let watch = if write.call.is_some() { Wake::within_call } else { Wake::new };
+        let mut wake = watch(write.thread, *answered);
         while answered.elapsed() < TIMEOUT && locked(&self.0).as_ref().is_some_and(is_it) {
             let is_over = match wake.progress() {
                 Progress::Waking => false,

@@ -163,6 +163,11 @@ impl<G: Copy + Eq> Pages<G> {
         self.is_filled
     }
 
+    /// The most that the kernel's size can be.
+    pub fn size_max(&self) -> u64 {
+        self.size_max
+    }
+
     /// Whether there may be any from this offset on.
     pub fn may_reach(&self, offset: u64) -> bool {
         offset < self.size_max

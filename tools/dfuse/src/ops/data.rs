@@ -51,6 +51,8 @@ pub struct Io {
     pub page_write: Option<PageWrite>,
     /// Of a buffered read.
     pub page_read: Option<PageRead>,
+    /// The most that the kernel's size could be when a write began.
+    pub size_before: u64,
 }
 
 /// What reads and writes are answered from.
@@ -64,7 +66,14 @@ pub struct Data {
 impl Io {
     /// Of a request that has just come.
     pub fn new(handle: Arc<Handle>, number: u64, thread: u32, offset: u64, path: Path) -> Io {
-        Io { handle, number, thread, arrived: Instant::now(), offset, path, page_write: None, page_read: None }
+        let arrived = Instant::now();
+        Io { handle, number, thread, arrived, offset, path, page_write: None, page_read: None, size_before: u64::MAX }
+    }
+
+    fn begin_write(&mut self) {
+        let pages = &mut self.handle.inode.known().pages;
+        pages.begin_write(self.path);
+        self.size_before = pages.size_max();
     }
 
     /// That no lock was lost while it was under way.
@@ -105,7 +114,9 @@ impl Io {
 
     fn answer_write(&self, written: Result<()>, bytes: usize, reply: ReplyWrite) {
         let inode = &self.handle.inode;
-        let is_new = |end: u64| written.is_ok() && end > 0 && !inode.known().pages.may_reach(end - 1);
+        // Somebody's `stat` may have raised the size meanwhile. It counts all the same, or the next request would be taken for a call's first.
+        let size = self.size_before.min(inode.known().pages.size_max());
+        let is_new = |end: u64| written.is_ok() && end > size;
         let start = if is_new(self.offset) { Start::BehindGap } else { Start::Within };
         let end = self.offset + bytes as u64;
         let _extension = is_new(end).then(|| inode.extensions.begin(self.thread, self.offset..end, start));
@@ -182,7 +193,7 @@ impl Data {
     }
 
     /// Answers a write with these `O_*` flags that may be an append. It may wait for other requests.
-    pub fn write_or_append(self: &Arc<Self>, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
+    pub fn write_or_append(self: &Arc<Self>, mut request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
         let inode = &request.handle.inode.clone();
         let piece = Piece { thread: request.thread, offset: request.offset, data, flags, path: request.path };
         let action = locked(&request.handle.appends).action(piece, inode.number);
@@ -193,7 +204,7 @@ impl Data {
             Action::Acknowledge => None,
         };
         let _io = inode.leases.begin_kernel_io(request.handle.role());
-        inode.known().pages.begin_write(request.path);
+        request.begin_write();
         let written = appended.map_or(Ok(()), |data| self.append(&request.handle, data, flags));
         let written = written.and_then(|()| request.check_locks(&self.desk));
         if written.is_err() {
@@ -216,10 +227,10 @@ impl Data {
     }
 
     /// Answers a write at its offset.
-    pub fn write(self: &Arc<Self>, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
+    pub fn write(self: &Arc<Self>, mut request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
         let inode = request.handle.inode.clone();
         let _io = inode.leases.begin_kernel_io(request.handle.role());
-        inode.known().pages.begin_write(request.path);
+        request.begin_write();
         let gathered = self.write_back.gather(&request.handle, Position::At(request.offset), data, may_wait(flags));
         if gathered != Ok(false) {
             return self.end_write(request, gathered.map(drop), data.len(), reply);
