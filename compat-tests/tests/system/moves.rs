@@ -115,6 +115,11 @@ fn a_pool_grows() {
 /// then to its end.
 #[test]
 fn a_rebuild_waits_for_an_administrator() {
+    assert!((0..5).any(|_| stops_a_rebuild_in_time()), "each rebuild was over before it could be stopped");
+}
+
+/// On a busy host, the rebuild can be faster than the next `dmg`.
+fn stops_a_rebuild_in_time() -> bool {
     let system = Engines::start(4);
     let create = ["pool", "create", "tank", "--scm-size", "512M", "--properties", "self_heal:exclude"];
     system.said("dmg", &create);
@@ -131,7 +136,11 @@ fn a_rebuild_waits_for_an_administrator() {
     system.said("dmg", &["system", "stop", "--force", "--ranks", &rank]);
     system.wait_for("the rank is out", || query(&system)["active_targets"] == all - all / 4);
     assert_eq!(query(&system)["rebuild"]["degraded"], true);
-    assert!(rebuild("start") && rebuild("stop"), "it can't be started, or was over too soon");
+    assert!(rebuild("start"));
+    if !rebuild("stop") {
+        assert_eq!(query(&system)["rebuild"]["state"], "done", "it can't be stopped");
+        return false;
+    }
     let seen = || {
         let seen = query(&system)["rebuild"].clone();
         (seen["derived_state"].clone(), seen["degraded"].clone())
@@ -147,6 +156,7 @@ fn a_rebuild_waits_for_an_administrator() {
     system.said("dmg", &["system", "start", "--ranks", &rank]);
     settled(&system, all);
     names.iter().enumerate().for_each(|(seed, name)| check(&system, "safe", name, seed));
+    true
 }
 
 /// With the rank stopped, everything in these containers can be read and written.
