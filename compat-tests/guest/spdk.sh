@@ -26,8 +26,8 @@ controller() {
 
 checks() {
     devices=()
-    # The last is a spare.
-    for number in 1 2 3 4 5; do
+    # The last two are spares.
+    for number in 1 2 3 4 5 6; do
         disk "disk$number" 8
         devices+=(-blockdev "file,node-name=disk$number,filename=$work/disk$number,discard=unmap,cache.no-flush=on")
     done

@@ -98,7 +98,12 @@ refusals() {
     daos_server nvme prepare --target-user nobody $first
     says "blocks of 8192 bytes" daos_engine --inspect-drive $odd
     [ "$(driver_of $first) $(driver_of $second) $(driver_of $other)" = "vfio-pci vfio-pci nvme" ]
-    passed "a mounted drive, other data, a third driver, no huge pages and odd blocks are refused"
+    as_nobody=(setpriv --reuid nobody --regid nogroup --clear-groups)
+    says "prepare $other --target-user nobody" "${as_nobody[@]}" daos_engine --inspect-drive $other
+    says "allows 8192 KiB" prlimit --memlock=8388608 "${as_nobody[@]}" daos_engine --inspect-drive $second
+    sed "s/$second/0000:00:1f.2/" /etc/daos/daos_server.yml >/run/absent.yml
+    says "no NVMe controller at 0000:00:1f.2" daos_server config validate --config /run/absent.yml
+    passed "a mounted drive, other data, a third driver, no huge pages, a low ulimit and odd blocks are refused"
 }
 
 # As the package's unit has it: the server isn't root.
@@ -200,6 +205,14 @@ faults() {
     eventually has_disabled_targets 1
     await_writes
     old=$(devices 'EVICTED|UNPLUGGED')
+    qemu device_add nvme,id=nvme6,drive=disk6,serial=disk6,bus=port1,max_ioqpairs=1
+    eventually has_block_device $first
+    daos_server nvme prepare $first
+    eventually says "1 I/O queue(s) and needs 2" dmg storage query list-devices
+    qemu device_del nvme6
+    eventually test ! -e /sys/bus/pci/devices/$first
+    passed "a drive with too few queues is refused"
+
     qemu device_add nvme,id=nvme5,drive=disk5,serial=disk5,bus=port1
     eventually has_block_device $first
     eventually says "nvme prepare $first" dmg system health

@@ -19,7 +19,7 @@ mod spdk {
     /// Earlier releases can't flush an NVMe drive.
     const VERSION_CHECK: &str = "#if SPDK_VERSION_MAJOR < 26\n#error \"DAOS needs SPDK 26.01 or later\"\n#endif\n";
     const FUNCTIONS: &str = "vsnprintf|spdk_(log_open|env_(opts_init|init)|pci_addr_parse|dma_(zmalloc|free)|\
-        pci_device_cfg_(read|write)16|nvme_ctrlr_(fail|is_failed|get_admin_qp_failure_reason|get_pci_device)|\
+        pci_device_cfg_(read|write)16|nvme_ctrlr_(fail|is_failed|get_admin_qp_failure_reason|get_pci_device|get_opts)|\
         rpc_set_state|subsystem_load_config|(iobuf|accel|bdev|bdev_nvme)_(get_opts|set_opts|initialize)|\
         thread_(lib_init_ext|create|poll|exit|is_exited|destroy)|(get|set)_thread|put_io_channel|\
         nvme_(transport_id_parse|ctrlr_get_default_ctrlr_opts|ns_get_ctrlr|ctrlr_get_data|ctrlr_cmd_get_log_page)|\

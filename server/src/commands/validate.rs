@@ -80,6 +80,12 @@ fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
         if let Some((key, port)) = listeners(config).into_iter().find(|(_, port)| *port == engine.fabric_port) {
             warnings.push(format!("engine {index}: fabric_iface_port and {key} are both {port}; give each its own"));
         }
+        let is_absent = |address: &str| !machine.nvme().iter().any(|it| it.pci_address.eq_ignore_ascii_case(address));
+        for (_, address) in devices(engine).filter(|(class, address)| *class == TierClass::Nvme && is_absent(address)) {
+            warnings.push(format!(
+                "engine {index}: bdev_list: this host has no NVMe controller at {address}; see `daos_server nvme scan`"
+            ));
+        }
         warnings.extend(check_not_upstream(config, index).err().map(|error| error.message().to_string()));
     }
     let wanted = config.engines.iter().fold(0u64, |sum, engine| sum.saturating_add(engine.scm.bytes));

@@ -32,7 +32,7 @@ impl Address {
             return Err(Der::NONEXIST.err("there is no PCI device at this address"));
         }
         let link = |name: &str| Some(std::fs::read_link(device.join(name)).ok()?.file_name()?.to_str()?.to_owned());
-        let remedy = format!("run `daos_server nvme prepare {address}` as root");
+        let remedy = format!("run `daos_server nvme prepare {address}{}` as root", target_user());
         let driver = link("driver").unwrap_or_else(|| "no driver".to_owned());
         if driver != "vfio-pci" {
             return Err(Der::NOTSUPPORTED.err(format!("it is bound to {driver}, not to vfio-pci; {remedy}")));
@@ -41,7 +41,7 @@ impl Address {
             let node = format!("/dev/vfio/{name}");
             let access = rustix::fs::access(&node, rustix::fs::Access::READ_OK | rustix::fs::Access::WRITE_OK);
             if access.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
-                return Err(Der::NO_PERM.err(format!("this user may not open {node}; {remedy}, with --target-user")));
+                return Err(Der::NO_PERM.err(format!("this user may not open {node}; {remedy}")));
             }
         }
         Ok(Address::Pci(address))
@@ -94,7 +94,7 @@ impl Attachment {
 
     /// The name of its first bdev, once that is known. SPDK may free that when it is polled again.
     pub(super) fn bdev(&self) -> Option<Result<&CStr>> {
-        let remedy = "another process may have it or its IOMMU group, `ulimit -l` may be too low, or it doesn't answer";
+        let remedy = "another process may have it or its IOMMU group, or it doesn't answer";
         let explain = |error: Error| Der::IO.err(format!("{}; {remedy}", error.message()));
         Some(check(self.outcome.get()?, "attaching").map_err(explain).and_then(|()| match self.names[0].is_null() {
             true => Err(Der::NONEXIST.err("it has no namespace; make one with `nvme create-ns`")),
@@ -129,6 +129,16 @@ impl Attachment {
             },
             Address::File(_) => call(thread, "bdev_aio_delete", &self.name, ""),
         }
+    }
+}
+
+/// The option that gives a controller to this process's user.
+fn target_user() -> String {
+    let uid = rustix::process::geteuid().as_raw();
+    match daos_os::users::user_name(uid) {
+        _ if uid == 0 => String::new(),
+        Ok(Some(name)) => format!(" --target-user {name}"),
+        _ => " --target-user USER".to_owned(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! An open bdev: what it is, and the flags by which its users and the admin thread agree on its end.
 
 use super::sys::{self, check};
-use crate::{BLOCK, Identity};
+use crate::{BLOCK, Identity, SpdkSettings};
 use daos_common::{Der, Result};
 use std::ffi::{CStr, c_void};
 use std::ptr::null_mut;
@@ -90,7 +90,7 @@ impl Bdev {
     /// On the admin thread.
     ///
     /// # Errors
-    /// `INVAL`: its format doesn't suit.
+    /// `INVAL`: its format doesn't suit, or it has too few queues.
     pub(super) fn open(name: &CStr) -> Result<Bdev> {
         let (events, mut descriptor) = (Arc::<Events>::default(), null_mut());
         let context = Arc::as_ptr(&events).cast_mut().cast();
@@ -98,7 +98,7 @@ impl Bdev {
         unsafe {
             check(sys::spdk_bdev_open_ext(name.as_ptr(), true, Some(happened), context, &mut descriptor), "opening")?;
             let bdev = sys::spdk_bdev_desc_get_bdev(descriptor);
-            if let Err(error) = check_format(bdev) {
+            if let Err(error) = check_format(bdev).and_then(|()| check_queues(descriptor)) {
                 sys::spdk_bdev_close(descriptor);
                 return Err(error);
             }
@@ -182,6 +182,25 @@ unsafe fn check_format(bdev: *mut sys::spdk_bdev) -> Result<()> {
     if metadata > 0 || !BLOCK.is_multiple_of(block.into()) {
         return Err(Der::INVAL.err(format!(
             "it has blocks of {block} bytes with {metadata} of metadata; `nvme format` can give it 512 or {BLOCK} with none"
+        )));
+    }
+    Ok(())
+}
+
+/// Refuses a controller that can't have a queue for each target even if the targets are spread evenly over the drives.
+///
+/// # Safety
+/// As [`controller`].
+unsafe fn check_queues(descriptor: *mut sys::spdk_bdev_desc) -> Result<()> {
+    // SAFETY: the caller's promise.
+    let Some(controller) = (unsafe { controller(descriptor) }) else { return Ok(()) };
+    // SAFETY: its options begin with the number of I/O queues that it has granted.
+    let queues = unsafe { sys::spdk_nvme_ctrlr_get_opts(controller).cast::<u32>().read_unaligned() };
+    let SpdkSettings { targets, drives, .. } = SpdkSettings::current().0;
+    let needed = (targets / drives.max(1)).max(1) + 1;
+    if queues < needed {
+        return Err(Der::INVAL.err(format!(
+            "it has {queues} I/O queue(s) and needs {needed}; give it back to the kernel with `daos_server nvme reset`, or lower `targets`"
         )));
     }
     Ok(())

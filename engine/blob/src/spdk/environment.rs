@@ -4,6 +4,8 @@ use super::sys::{self, Outcome, Thread, check};
 use super::{bus_errors, dma};
 use crate::SpdkSettings;
 use daos_common::{Der, Result};
+use rustix::process::{Resource, getrlimit};
+use rustix::thread::{CapabilitySet, capabilities};
 use std::ffi::{CStr, CString, c_char, c_int};
 use std::time::Duration;
 
@@ -25,7 +27,7 @@ pub(super) enum Mode {
 /// The memory that SPDK is going to take.
 ///
 /// # Errors
-/// `NOMEM`: too few huge pages. That can be tried again, unlike a failure of [`start`].
+/// `NOMEM`: too few huge pages, or too low a limit of locked memory. That can be tried again, unlike a failure of [`start`].
 pub(super) fn plan_memory(mode: Mode) -> Result<u64> {
     let (settings, _) = SpdkSettings::current();
     let wanted = settings.wanted_bytes().next_multiple_of(2 * MIB).min(settings.share_bytes.unwrap_or(u64::MAX));
@@ -45,10 +47,24 @@ pub(super) fn plan_memory(mode: Mode) -> Result<u64> {
     if bytes < settings.least_bytes() {
         return Err(Der::NOMEM.err(format!("SPDK: {state} and needs {}; {remedy}", count(settings.least_bytes()))));
     }
+    check_locked_memory(bytes)?;
     if bytes < settings.wanted_bytes() {
         tracing::warn!("SPDK: {state}, so bursts are copied; {remedy}");
     }
     Ok(bytes)
+}
+
+/// VFIO counts the memory that controllers can reach as locked.
+fn check_locked_memory(bytes: u64) -> Result<()> {
+    let is_exempt = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK));
+    match getrlimit(Resource::Memlock).current.filter(|limit| *limit < bytes && !is_exempt) {
+        None => Ok(()),
+        Some(limit) => Err(Der::NOMEM.err(format!(
+            "SPDK has to lock {} MiB, and `ulimit -l` allows {} KiB; start daos_server with `ulimit -l unlimited`",
+            bytes / MIB,
+            limit >> 10
+        ))),
+    }
 }
 
 /// Starts SPDK, whose first thread then belongs to the calling one. `first` is the only controller that it may look at by itself.

@@ -96,7 +96,14 @@ impl Tiers {
         let cause = slot.device.as_ref().and_then(Device::offline).or(slot.failure.as_deref());
         let (kind, text) = if is_there || (cause.is_some() && (fails || slot.record.generation == 0)) {
             let cause = cause.unwrap_or("it is being opened");
-            (FaultKind::Offline, format!("({path}) is offline: {cause}; it is taken back when it works again"))
+            // The remedy is in why it can't be opened now.
+            let now = match found {
+                Some(Found::Unusable(error)) if !is_there && error.message() != cause => {
+                    format!("; now: {}", error.message())
+                }
+                _ => String::new(),
+            };
+            (FaultKind::Offline, format!("({path}) is offline: {cause}{now}; it is taken back when it works again"))
         } else {
             let found = found.map_or_else(|| "not in bdev_list".to_owned(), |it| it.describe(&self.shared.owner));
             (FaultKind::Missing, format!("is missing ({path}: {found}); put it back"))
