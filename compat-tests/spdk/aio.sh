@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # aio.sh STAGE: a system of 32 targets whose engine reaches its file through SPDK's aio driver: kill -9 under load, a clean stop, a bus
-# error, and the same file through the kernel.
+# error, and the same file through the kernel. That many targets need 45 GB of free disk.
 . "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
@@ -29,7 +29,7 @@ under_load() {
     for signal in KILL KILL BUS; do
         await_writes
         engine=$(pgrep -P $PPID daos_engine)
-        pgrep -w -f "daos_engine.*$PWD" | sed 's|.*|/proc/&/comm|' | xargs cat | grep -qx spdk || fail "the engine doesn't use SPDK"
+        grep -qsx spdk "/proc/$engine"/task/*/comm || fail "the engine doesn't use SPDK"
         kill -"$signal" "$engine"
         await "the engine's end by SIG$signal" test ! -e "/proc/$engine"
     done
@@ -62,7 +62,7 @@ exec "$stage/bin/daos_engine" "\$@"
 END
 chmod +x bin/daos_engine
 
-system=(dev --dir "$work/dev" --targets 32 --size 1G --data-size 6G --md-on-ssd --cont box)
+system=(dev --dir "$work/dev" --targets 32 --size 1G --data-size 41GiB --md-on-ssd --cont box)
 daos_server "${system[@]}" -- true
 bin/daos_server "${system[@]}" -- "$here/aio.sh" "$stage" under_load
 if grep -E 'SEGV|ABRT|panicked' dev/log/*; then fail "an engine has crashed"; fi
