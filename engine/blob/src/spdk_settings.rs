@@ -24,6 +24,8 @@ pub struct SpdkSettings {
     pub targets: u32,
     /// The drives that it reaches through SPDK.
     pub drives: u32,
+    /// Its block devices, with those of the kernel.
+    pub devices: u32,
     /// Its share of the host's huge pages; without one it takes what it wants of the free ones.
     pub share_bytes: Option<u64>,
     /// The pools of `spdk_iobuf`.
@@ -55,7 +57,7 @@ impl SpdkSettings {
     /// Those that were applied, or those of a tool with one thread.
     #[cfg(feature = "spdk")]
     pub(crate) fn current() -> (SpdkSettings, Duration) {
-        let tool = SpdkSettings { targets: 1, drives: 1, share_bytes: None, iobuf: IobufCounts::default() };
+        let tool = SpdkSettings { targets: 1, drives: 1, devices: 1, share_bytes: None, iobuf: IobufCounts::default() };
         *CONFIGURED.get_or_init(|| (tool, Duration::from_secs(30)))
     }
 

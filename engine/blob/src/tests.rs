@@ -74,7 +74,8 @@ impl Backend {
     fn choose(self) {
         BACKEND.set(self);
         // With memory for only a part of `bursts`.
-        let settings = SpdkSettings { targets: RINGS, drives: 1, share_bytes: None, iobuf: IobufCounts::default() };
+        let settings =
+            SpdkSettings { targets: RINGS, drives: 1, devices: 1, share_bytes: None, iobuf: IobufCounts::default() };
         let share_bytes = Some(settings.least_bytes() + 24 * MIB);
         SpdkSettings { share_bytes, ..settings }.apply(std::time::Duration::from_secs(60));
     }

@@ -36,7 +36,8 @@ pub(super) fn has(machine: &Machine, address: &str) -> bool {
 /// Those of an engine if SPDK drives any of its drives. A drive that is missing now may be SPDK's later, so all count.
 fn settings(machine: &Machine, engine: &EngineConfig, to_be_bound: &[String]) -> Option<SpdkSettings> {
     let (targets, drives) = (engine.targets, addresses(engine).count() as u32);
-    let settings = SpdkSettings { targets, drives, share_bytes: None, iobuf: engine.spdk_iobuf };
+    let devices = engine.bdevs.iter().map(|tier| tier.devices.len() as u32).sum();
+    let settings = SpdkSettings { targets, drives, devices, share_bytes: None, iobuf: engine.spdk_iobuf };
     let is_spdks =
         |address: &String| has(machine, address) || to_be_bound.iter().any(|it| it.eq_ignore_ascii_case(address));
     addresses(engine).any(is_spdks).then_some(settings)

@@ -123,7 +123,8 @@ impl Drive {
             }
             // The controller hasn't answered, and each further channel would wait as long.
             if began.elapsed() > QUEUE_DELETION_MAX {
-                self.bdev.has_failed.store(true, Ordering::Relaxed);
+                // SAFETY: only this thread closes the bdev, and no longer tends its channels then.
+                unsafe { self.bdev.fence() };
                 break;
             }
         }

@@ -45,14 +45,14 @@ pub(super) struct Events {
 
 impl Events {
     /// If SPDK is resetting the controller or has given it up, closes the drive and takes the controller's right to DMA, until it is attached
-    /// anew. Returns whether that is so.
+    /// anew.
     ///
     /// A reset may empty the cache, so no later flush or read may succeed. And SPDK aborts requests even if it couldn't disable the
     /// controller, which might still move their data after their memory is in use again.
     ///
     /// # Safety
     /// The bdev is open.
-    pub(super) unsafe fn fence_if_broken(&self) -> bool {
+    pub(super) unsafe fn fence_if_broken(&self) {
         let controller = self.controller.load(Ordering::Relaxed);
         // SAFETY: a controller lives as long as its open bdevs. Both calls only read a field.
         let is_broken = !controller.is_null()
@@ -64,7 +64,6 @@ impl Events {
             // SAFETY: the caller's promise.
             unsafe { self.fence(controller) };
         }
-        is_broken
     }
 
     /// # Safety
@@ -128,15 +127,24 @@ impl Bdev {
         self.events.is_closing.store(true, Ordering::SeqCst);
     }
 
+    /// Gives up a controller that doesn't answer.
+    ///
     /// # Safety
-    /// On the admin thread, while it is open.
-    pub(super) unsafe fn controller(&self) -> Option<*mut sys::spdk_nvme_ctrlr> {
-        // SAFETY: the caller's promise.
-        unsafe { controller(self.descriptor) }
+    /// While it is open.
+    pub(super) unsafe fn fence(&self) {
+        if let Some(controller) = self.controller() {
+            // SAFETY: the caller's promise.
+            unsafe { self.events.fence(controller) };
+        }
     }
 
-    /// Fences a controller that is being reset, or that is closed after a failed request, and keeps SPDK from waiting for its answers: that
-    /// has no timeout for a queue that is being made. A reset takes several polls of the admin thread, so none passes unseen.
+    /// It lives while the bdev is open.
+    pub(super) fn controller(&self) -> Option<*mut sys::spdk_nvme_ctrlr> {
+        Some(self.events.controller.load(Ordering::Relaxed)).filter(|controller| !controller.is_null())
+    }
+
+    /// Fences a controller that is being reset, and keeps SPDK from waiting for the answers of a fenced one: it has no timeout for a queue
+    /// that is being made. A reset takes several polls of the admin thread, so none passes unseen.
     ///
     /// # Safety
     /// On the admin thread, after each of its polls, while it is open.
@@ -144,9 +152,7 @@ impl Bdev {
         // SAFETY: the caller's promise.
         unsafe {
             let Some(controller) = self.controller() else { return };
-            if !self.events.fence_if_broken() && self.is_closing() && self.has_failed.load(Ordering::Relaxed) {
-                self.events.fence(controller);
-            }
+            self.events.fence_if_broken();
             // Again and again, since SPDK answers with another reset.
             if self.events.is_fenced.load(Ordering::SeqCst) && !sys::spdk_nvme_ctrlr_is_failed(controller) {
                 sys::spdk_nvme_ctrlr_fail(controller);
@@ -187,7 +193,7 @@ unsafe fn check_format(bdev: *mut sys::spdk_bdev) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a controller that can't have a queue for each target even if the targets are spread evenly over the drives.
+/// Refuses a controller that can't have a queue for each target even if the targets are spread evenly over the devices.
 ///
 /// # Safety
 /// As [`controller`].
@@ -196,8 +202,8 @@ unsafe fn check_queues(descriptor: *mut sys::spdk_bdev_desc) -> Result<()> {
     let Some(controller) = (unsafe { controller(descriptor) }) else { return Ok(()) };
     // SAFETY: its options begin with the number of I/O queues that it has granted.
     let queues = unsafe { sys::spdk_nvme_ctrlr_get_opts(controller).cast::<u32>().read_unaligned() };
-    let SpdkSettings { targets, drives, .. } = SpdkSettings::current().0;
-    let needed = (targets / drives.max(1)).max(1) + 1;
+    let SpdkSettings { targets, devices, .. } = SpdkSettings::current().0;
+    let needed = (targets / devices.max(1)).max(1) + 1;
     if queues < needed {
         return Err(Der::INVAL.err(format!(
             "it has {queues} I/O queue(s) and needs {needed}; give it back to the kernel with `daos_server nvme reset`, or lower `targets`"

@@ -55,7 +55,8 @@ impl Tiers {
         let tiers = Tiers { shared: Arc::new(shared) };
         let drives = listed.iter().filter(|it| is_spdk_address(&it.path)).count() as u32;
         let (share_bytes, iobuf) = (config.huge_page_bytes, config.spdk_iobuf);
-        SpdkSettings { targets: owner.targets, drives, share_bytes, iobuf }.apply(tiers.timeout());
+        SpdkSettings { targets: owner.targets, drives, devices: listed.len() as u32, share_bytes, iobuf }
+            .apply(tiers.timeout());
         let deadline = Instant::now() + tiers.timeout() / 2;
         // What doesn't answer stays unusable.
         tiers.scan().into_iter().for_each(|job| _ = job.block_until(deadline));
