@@ -73,5 +73,17 @@ pub fn guard_bus_errors() {
     spdk::guard_bus_errors();
 }
 
+/// Starts SPDK if that is possible for this device, and returns whether it runs. It blocks while the huge pages are mapped, which takes
+/// seconds that must not count towards a drive's timeout.
+pub fn start_spdk(path: &std::path::Path) -> bool {
+    #[cfg(feature = "spdk")]
+    return is_spdk_address(path) && spdk::start_for(&path.to_string_lossy());
+    #[cfg(not(feature = "spdk"))]
+    {
+        _ = path;
+        false
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -136,6 +136,11 @@ impl Drive {
     }
 }
 
+/// Starts SPDK if it can have this drive, without attaching that; whether it runs. It blocks. Opening a drive tells what has failed.
+pub(crate) fn start_for(address: &str) -> bool {
+    Address::find(address).and_then(|address| start(&address)).is_ok()
+}
+
 /// Starts SPDK and the admin thread, unless that is done.
 fn start(first: &Address) -> Result<Started> {
     let mut admin = ADMIN.lock().unwrap_or_else(PoisonError::into_inner);

@@ -37,6 +37,7 @@ mod lane;
 mod smart;
 mod sys;
 
+pub(crate) use admin::start_for;
 pub(crate) use bus_errors::guard_bus_errors;
 pub(crate) use channel::Operation;
 pub(crate) use disk::Disk;

@@ -57,6 +57,7 @@ impl Tiers {
         let (share_bytes, iobuf) = (config.huge_page_bytes, config.spdk_iobuf);
         SpdkSettings { targets: owner.targets, drives, devices: listed.len() as u32, share_bytes, iobuf }
             .apply(tiers.timeout());
+        _ = listed.iter().any(|it| daos_blob::start_spdk(&it.path));
         let deadline = Instant::now() + tiers.timeout() / 2;
         // What doesn't answer stays unusable.
         tiers.scan().into_iter().for_each(|job| _ = job.block_until(deadline));
