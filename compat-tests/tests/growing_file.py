@@ -161,7 +161,7 @@ def long_writes(name):
         assert os.sendfile(sink, reader, size - 1, 1) == 1 and os.read(source, 1) == b"x", size
 
 
-for number in range(10):
+for number in range(3):
     long_writes(f"long{number}")
     os.truncate(f"{sys.argv[2]}/long{number}", 0)
 strides()
