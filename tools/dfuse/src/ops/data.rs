@@ -114,7 +114,7 @@ impl Io {
 
     fn answer_write(&self, written: Result<()>, bytes: usize, reply: ReplyWrite) {
         let inode = &self.handle.inode;
-        // Somebody's `stat` may have raised the size meanwhile. It counts all the same, or the next request would be taken for a call's first.
+        // A `stat` may have raised the size since the write began. The write still counts as extending, so that it starts its call.
         let size = self.size_before.min(inode.known().pages.size_max());
         let is_new = |end: u64| written.is_ok() && end > size;
         let start = if is_new(self.offset) { Start::BehindGap } else { Start::Within };
