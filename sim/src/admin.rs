@@ -129,6 +129,21 @@ impl World {
         status.is_some_and(|answer| answer.status == 0)
     }
 
+    /// What `dmg storage replace nvme` asks of a pool for one target; the status.
+    pub async fn reintegrate_keeping_last_copy(&self, label: &str, rank: u32, target: u32) -> Option<i32> {
+        let request = mgmt::PoolReintReq {
+            id: self.pool(label)?.to_string(),
+            rank,
+            svc_ranks: (0..self.engines()).collect(),
+            target_idx: vec![target],
+            tier_bytes: self.tier_bytes(),
+            keep_last_copy: true,
+            ..Default::default()
+        };
+        let answer = self.ask(Method::PoolReint, &request.encode_to_vec()).await?;
+        mgmt::PoolExcludeResp::decode(answer.as_slice()).ok().map(|it| it.status)
+    }
+
     /// `dmg pool exclude --force` of one target; whether it is done.
     pub async fn force_out(&self, label: &str, rank: u32, target: u32) -> bool {
         let Some(pool) = self.pool(label) else { return false };

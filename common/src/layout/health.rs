@@ -97,6 +97,17 @@ pub struct Exposure {
     pub created: u32,
 }
 
+/// The number of shards of some groups, each of which needs a fault domain of its own.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Width {
+    /// The redundancy level of their containers.
+    pub level: DomainKind,
+    /// Shards in a group.
+    pub shards: u32,
+    /// Shards from which it can be read.
+    pub needed: u32,
+}
+
 /// Which groups an outage freezes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Scope {
@@ -195,11 +206,16 @@ impl Losses {
         map.gives_new_homes() || map.targets.iter().any(|it| it.state == ComponentState::Up && self.can_do_without(it))
     }
 
-    /// Whether a container may have frozen groups although its classes tolerate so many failures.
-    pub fn exceeds(&self, map: &PoolMap, cont: Uuid, tolerated: u32) -> bool {
-        let outages =
-            self.containers.get(&cont).filter(|it| it.running(map).is_none()).and_then(|it| self.prepare(map, it).ok());
-        outages.into_iter().flatten().any(|outage| outage.away > tolerated)
+    /// Whether groups of these widths may be frozen in a container that isn't being recovered.
+    pub fn may_freeze(&self, map: &PoolMap, cont: Uuid, widths: &[Width]) -> bool {
+        let Some(affected) = self.containers.get(&cont).filter(|it| it.running(map).is_none()) else { return false };
+        let is_own = |outage: &&Outage| affected.outages.iter().any(|(version, _)| *version == outage.version);
+        self.outages.iter().filter(is_own).any(|outage| outage.may_break(map, widths))
+    }
+
+    /// Whether groups of these widths may be frozen in any container.
+    pub fn may_freeze_any(&self, map: &PoolMap, widths: &[Width]) -> bool {
+        self.outages.iter().any(|outage| outage.may_break(map, widths))
     }
 
     /// Whether all groups of a container are frozen, and stay so for now.
@@ -434,6 +450,17 @@ impl Outage {
     fn covers(&self, later: &Outage) -> bool {
         let is_known = |target: &Target| self.find(target.id) == Some(target);
         (self.targets, self.moved_in) == (later.targets, later.moved_in) && later.unread.iter().all(is_known)
+    }
+
+    /// Whether a group of one of these widths may have had too few shards, counting those that had found no spare.
+    fn may_break(&self, later: &PoolMap, widths: &[Width]) -> bool {
+        let Ok(map) = self.map(later) else { return false };
+        widths.iter().any(|&Width { level, shards, needed }| {
+            let all = map.count_domains(level, Target::is_placed);
+            let rest = map.count_domains(level, |it| it.spared == Spared::None);
+            let away = map.count_domains(level, |it| it.spared == Spared::None && !it.is_read());
+            (2..=all).contains(&shards) && shards.min(rest) < away + needed
+        })
     }
 
     /// Whether a target that is away by `map` may be one without which a frozen group isn't whole.

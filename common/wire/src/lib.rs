@@ -134,7 +134,7 @@ opcodes! {
     TargetCreateUpgraded = 151, "As `TargetCreate`, with stores of the newest format. Since version 23.";
     TargetGrow = 152, "Pool service to engines, context 0: [`mgmt::TargetGrowRequest`] → whether no store is left out. Since version 26.";
     ProbesFailed = 153, "Engine to engine, context 0: [`peers::FailedProbes`] → (). Since version 26.";
-    TargetWidths = 154, "Pool service to engines, context 0: [`rebuild::WidthsRequest`] → for each target its [`rebuild::Width`]s, if it knows them yet. Since version 26.";
+    TargetWidths = 154, "Pool service to engines, context 0: [`rebuild::WidthsRequest`] → for each target its [`daos_common::health::Width`]s, if it knows them yet. Since version 26.";
     TargetCreateBalanced = 155, "As `TargetCreateUpgraded`, for a pool with balanced placement. Since version 26.";
     PoolServiceRanks = 156, "Context 0 of any rank of a pool: its UUID → the ranks of its service, as last heard of. Since version 26.";
     PoolLost = 120, "Engine to pool service: [`pool::TargetMapRequest`] → [`lost::PoolLostReply`]. Since version 22, as the next two.";

@@ -392,12 +392,3 @@ pub struct WidthsRequest {
     /// A target with an older map doesn't know.
     pub map_version: u32,
 }
-
-/// The number of shards of some groups, each of which needs a fault domain of its own.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub struct Width {
-    /// The redundancy level of their containers.
-    pub level: daos_common::pool_map::DomainKind,
-    /// Shards in a group.
-    pub shards: u32,
-}

@@ -201,9 +201,10 @@ impl MapService {
                 ));
             }
             if !unclean.contains(&uuid)
-                && state.map.as_ref().is_some_and(|map| state.losses.exceeds(map, uuid, cont.factor().max(1)))
+                && state.map.as_ref().is_some_and(|map| self.may_have_frozen_groups(map, uuid, cont))
             {
-                let detail = "more hosts have failed at once than its rd_fac: objects that have lost too many shards can't be used";
+                let detail = "hosts or devices have failed before its redundancy was restored: objects that have lost too many \
+                              shards can't be used";
                 let remedy = format!(
                     "bring them back, or go on without them: `daos container set-prop {pool} {} status:healthy`",
                     name()

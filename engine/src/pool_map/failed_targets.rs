@@ -51,6 +51,13 @@ impl Protection {
         map.count_domains(self.level, |target| is_away(target) && has_shards(target))
     }
 
+    /// Whether the narrowest groups can be read. Those that have found no spare fault domain lack shards already.
+    fn covers_narrowest(self, map: &PoolMap, is_away: fn(&Target) -> bool) -> bool {
+        let shards = (self.factor + 1).min(map.count_domains(self.level, Target::is_placed));
+        let rest = map.count_domains(self.level, |it| it.spared == Spared::None || (it.is_placed() && !is_away(it)));
+        self.missing(map, is_away) + shards.saturating_sub(rest) <= self.factor
+    }
+
     /// Whether every group can be read for certain, also one that is too wide to have been rebuilt.
     fn covers(self, map: &PoolMap) -> bool {
         let given_up = map.count_domains(self.level, Target::is_placed)
@@ -146,6 +153,9 @@ impl MapService {
     /// Whether all data has enough shards on other targets that work.
     pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
         let map = self.without_unwell(map, ids)?;
+        if self.frozen_groups_need(&map, ids)? {
+            return Ok(false);
+        }
         let redundant = self.without_vacated(&map);
         Ok(self.protections().iter().all(|it| it.covers(if it.factor > 0 { &redundant } else { &map })))
     }
@@ -154,10 +164,7 @@ impl MapService {
     pub(super) fn redundancy_covers(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
         let mut map = map.clone();
         map.lose(ids, 0)?;
-        Ok(self
-            .protections()
-            .iter()
-            .any(|it| it.factor > 0 && it.missing(&map, |target| !target.is_read()) <= it.factor))
+        Ok(self.protections().iter().any(|it| it.factor > 0 && it.covers_narrowest(&map, |target| !target.is_read())))
     }
 
     /// Whether some container can go on without targets that have failed.
@@ -167,7 +174,7 @@ impl MapService {
         // An impaired target may still be the source of one that is being reintegrated.
         let is_readable = !self.with_problem(ids, |problem| problem.condition == Condition::Impaired).is_empty();
         let is_away: fn(&Target) -> bool = if is_readable { |it| !it.is_read() } else { |it| it.state.failed() };
-        let goes_on = protections.is_empty() || protections.iter().any(|it| it.missing(&map, is_away) <= it.factor);
+        let goes_on = protections.is_empty() || protections.iter().any(|it| it.covers_narrowest(&map, is_away));
         Ok(goes_on && map.ranks().nth(1).is_some() && map.targets.iter().any(Target::is_read))
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 mod conditions;
 pub mod failed_targets;
+mod frozen;
 mod full;
 mod future_times;
 mod invariants;

@@ -294,7 +294,8 @@ impl MapService {
             version => (RebuildState::Done, version),
         };
         let degraded = map.targets.iter().any(|it| (!it.is_read() || is_broken(it)) && it.spared == Spared::None)
-            || self.lacks_spares(&map);
+            || self.lacks_spares(&map)
+            || self.pool_may_have_frozen_groups(&map);
         RebuildStatus { state, version, degraded, ..RebuildStatus::default() }
     }
 }

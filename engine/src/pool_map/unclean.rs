@@ -126,7 +126,7 @@ impl MapService {
         let since = if status.flags & STATUS_ACCEPTED != 0 { 0 } else { status.since };
         let misses =
             |count: fn(&Target) -> bool| map.misses_more_domains(cont.spread().level, cont.factor(), since, count);
-        let is_frozen = self.db.state.borrow().losses.exceeds(&map, uuid, cont.factor().max(1));
+        let is_frozen = self.may_have_frozen_groups(&map, uuid, cont);
         if !is_frozen && !misses(|_| true) {
             return Ok(());
         }

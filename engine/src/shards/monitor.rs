@@ -4,13 +4,14 @@
 
 use crate::shards::gray_failures::GrayFailures;
 use crate::shards::state::RankPools;
+use daos_common::health::Width;
 use daos_common::{Der, Result};
 use daos_datapath::dispatch::{shards, supervision};
 use daos_datapath::rebuild::too_wide;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::xstream::state::Target;
 use daos_wire::Opcode;
-use daos_wire::rebuild::{Width, WidthsRequest};
+use daos_wire::rebuild::WidthsRequest;
 use daos_wire::shards::{Condition, ShardReport, ShardReportReply, ShardReportRequest, Verdict};
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,7 +1,11 @@
 //! When a target with failed storage leaves its pool, and when it stays. `daos_sim --disks` tries the faults at random.
 
 use crate::Scene;
+use daos_common::Der;
+use daos_engine::mgmt::calls;
+use daos_proto::drpc::Method;
 use daos_proto::mgmt::PoolQueryResp;
+use daos_proto::{Message, ctl};
 use daos_sim::client::{Client, Deeds, KEYS, LARGE};
 use daos_sim::device::{Behaviour, Device};
 use daos_sim::enclosure::Tier;
@@ -16,8 +20,12 @@ use uuid::Uuid;
 
 /// Three ranks, each with two targets on two devices.
 fn world() -> World {
+    world_of(3)
+}
+
+fn world_of(ranks: u32) -> World {
     let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
-    World::new(1, 3).and_then(|world| world.with_devices(2, &tiers, &mut StdRng::seed_from_u64(1))).expect("a world")
+    World::new(1, ranks).and_then(|it| it.with_devices(2, &tiers, &mut StdRng::seed_from_u64(1))).expect("a world")
 }
 
 /// The same, where a device may have one error.
@@ -100,6 +108,61 @@ fn the_last_copy_is_kept() {
         devices.iter().for_each(|device| device.behave(Behaviour::Sound));
         assert_whole_after(scene, 90, 1).await;
     });
+}
+
+/// Loses a rank whose shard finds no spare, writes, and loses a device that the write needs. Then the rank returns.
+fn lose_device_after_rank(ranks: u32, class: &'static str, excluded_without_rank: u32) {
+    let world = || world_of(ranks);
+    Scene::play_in(world, 1, class, async |scene @ Scene { world, .. }| {
+        operate(scene, What::Write(1)).await.expect("a write");
+        let leader = pool_after(scene, 0).await.svc_ldr;
+        let shards = scene.client.object.layout().expect("a layout").shards.clone();
+        let away = shards.iter().rev().find(|it| it.rank.0 != leader).expect("another rank").rank.0;
+        let place = *shards.iter().find(|it| it.rank.0 != away).expect("another shard");
+        let (rank, slot) = (place.rank.0, place.index as usize);
+        world.keep_down(away, true);
+        world.kill(away);
+        assert_eq!(pool_after(scene, 60).await.disabled_targets, 2);
+        operate(scene, What::Write(2)).await.expect("a write");
+
+        let enclosure = world.enclosure(rank).expect("devices");
+        let device = enclosure.device(slot);
+        device.behave(Behaviour::Errors(1.0));
+        assert_eq!(pool_after(scene, 60).await.disabled_targets, excluded_without_rank);
+        world.keep_down(away, false);
+        let pool = pool_after(scene, 120).await;
+        assert!(pool.disabled_targets == 1 && pool.rebuild.as_ref().is_some_and(|it| it.degraded), "{pool:?}");
+        let health = world.health().await;
+        assert!(health.iter().any(|it| it.kind == "frozen"), "{health:?}");
+
+        let service = || world.service(rank).expect("an engine");
+        let uuid_in_slot = || service().node.devices(0.0)[slot].uuid.to_string();
+        let own_uuid = uuid_in_slot();
+        enclosure.plug(slot, Device::new(StdRng::seed_from_u64(2)));
+        world.kill(rank);
+        world.sleep(Duration::from_secs(60)).await;
+        assert_eq!(world.reintegrate_keeping_last_copy("tank", rank, slot as u32).await, Some(Der::RF.rc()));
+
+        device.behave(Behaviour::Sound);
+        enclosure.plug(slot, device);
+        world.kill(rank);
+        world.sleep(Duration::from_secs(30)).await;
+        let back = ctl::DevReplaceReq { old_dev_uuid: uuid_in_slot(), new_dev_uuid: own_uuid };
+        calls::call(&service(), Method::DevReplace, &back.encode_to_vec()).await.expect("an answer");
+        assert_whole_after(scene, 120, 2).await;
+    });
+}
+
+/// Aim: a replica that a rebuild could not replace leaves a last copy, which neither an exclusion nor a new device gives up.
+#[test]
+fn the_last_copy_is_kept_after_a_rebuild_without_spares() {
+    lose_device_after_rank(2, "RP_2G1", 2);
+}
+
+/// Aim: the same for an erasure code that is wider than the container's other classes, for which the target is excluded.
+#[test]
+fn the_last_shards_are_kept_after_a_rebuild_without_spares() {
+    lose_device_after_rank(3, "EC_2P1G1", 3);
 }
 
 /// Aim: a device with too many errors stays in use while a container without redundancy exists, and not afterwards.

@@ -8,10 +8,11 @@ use crate::shard::pool_shard::{Groups, PoolShard, TooWide};
 use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
 use daos_common::Result;
+use daos_common::health::Width;
 use daos_common::oclass::{ObjectClass, Redundancy};
 use daos_common::placement::LAYOUT_VERSION;
 use daos_common::pool_map::{PoolMap, Spared};
-use daos_wire::rebuild::{RebuildCont, Width};
+use daos_wire::rebuild::RebuildCont;
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -94,7 +95,7 @@ async fn scan_container(
                 continue;
             }
             let layout = locator.layout(oid.oid)?;
-            let width = Width { level: cont.spread.level, shards: layout.group_size };
+            let width = Width { level: cont.spread.level, shards: layout.group_size, needed: layout.needed };
             // A replica in every domain is there as long as any domain is.
             if !widths.contains(&width)
                 && ObjectClass::from_id(oid.oid.class())?.redundancy() != Redundancy::EveryDomain

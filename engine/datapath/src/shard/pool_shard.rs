@@ -126,7 +126,7 @@ pub enum Shortage {
 pub(crate) struct Groups {
     /// Some containers with groups that lack shards.
     pub(crate) degraded: Vec<(Uuid, Shortage)>,
-    pub(crate) widths: Vec<daos_wire::rebuild::Width>,
+    pub(crate) widths: Vec<daos_common::health::Width>,
 }
 
 impl PoolShard {
