@@ -159,6 +159,31 @@ fn trees_there_and_back() {
     }
 }
 
+/// Aim: with `--contents`, a directory fills the root of a container or another directory, also when the copy is repeated.
+#[test]
+fn contents_fill_the_destination() {
+    let system = System::start(&[]);
+    let folder = tempfile::tempdir().expect("a folder");
+    make_tree(&folder.path().join("tree"), 5);
+    let wanted = tree(&folder.path().join("tree"));
+    for _ in 0..2 {
+        for (from, to) in [("tree", "daos://dev/home"), ("daos://dev/home", "back"), ("daos://dev/home/a", "part")] {
+            daos(&system, folder.path(), &["fs", "copy", "--contents", "-s", from, "-d", to]);
+        }
+        same(&tree(&folder.path().join("back")), &wanted);
+        same(&tree(&folder.path().join("part")), &tree(&folder.path().join("tree/a")));
+    }
+
+    for (from, to) in [("tree/f1", "daos://dev/new"), ("none", "daos://dev/new"), ("tree", "tree"), ("tree", "tree/a")]
+    {
+        let mut copy = system.command("daos");
+        let refused = copy.current_dir(folder.path()).args(["fs", "copy", "--contents", "-s", from, "-d", to]).output();
+        assert_eq!(refused.expect("the tool runs").status.code(), Some(1), "{from} to {to}");
+    }
+    assert!(!daos(&system, folder.path(), &["cont", "list", "dev"]).contains("new"), "a refused copy made a container");
+    same(&tree(&folder.path().join("tree")), &wanted);
+}
+
 /// Aim: a path stands for a container in every command, from its creation to its end, and keeps its properties on the way
 /// through a file.
 #[test]

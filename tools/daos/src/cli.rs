@@ -488,6 +488,9 @@ pub enum Filesystem {
         /// Succeed although something of an entry could not be kept
         #[arg(long)]
         ignore_unsupported: bool,
+        /// Copy what is in the source directory into the destination, and not the directory itself
+        #[arg(long)]
+        contents: bool,
     },
     /// Show object class and chunk size
     GetAttr(FileArgs),

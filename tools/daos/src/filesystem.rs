@@ -1,6 +1,7 @@
 //! `daos filesystem`: what files and directories have and hand down.
 
 use crate::mounted::{mount, place};
+use crate::transfer::CopyOptions;
 use crate::{Open, Tool, files, open_cont};
 use daos_cli::Outcome;
 use daos_common::{Der, Result};
@@ -20,8 +21,8 @@ use serde_json::Value;
 impl Tool {
     pub fn filesystem(&self, command: Filesystem) -> Result<Outcome> {
         match command {
-            Filesystem::Copy { src, dst, preserve_props, ignore_unsupported } => {
-                self.fs_copy(&src, &dst, preserve_props.as_deref(), ignore_unsupported)
+            Filesystem::Copy { src, dst, preserve_props, ignore_unsupported, contents } => {
+                self.fs_copy(&src, &dst, &CopyOptions { preserve_props, ignore_unsupported, contents })
             }
             Filesystem::GetAttr(file) => self.on_file(&file, Open::Read, |fs, path| {
                 let node = fs.lookup(path, libc::O_RDONLY)?.node;

@@ -49,14 +49,16 @@ struct Place {
     name: Option<Vec<u8>>,
 }
 
+/// The flags of a copy.
+pub struct CopyOptions {
+    pub preserve_props: Option<PathBuf>,
+    pub ignore_unsupported: bool,
+    pub contents: bool,
+}
+
 impl Tool {
-    pub fn fs_copy(
-        &self,
-        source: &str,
-        target: &str,
-        character_file: Option<&Path>,
-        ignore_unsupported: bool,
-    ) -> Result<Outcome> {
+    pub fn fs_copy(&self, source: &str, target: &str, options: &CopyOptions) -> Result<Outcome> {
+        let character_file = options.preserve_props.as_deref();
         let (from, to) = (address(source)?, address(target)?);
         let from_cont = match &from {
             Address::Container(pool, Some(cont), _) => Some(self.mount(pool, cont, How::Read)?),
@@ -68,6 +70,10 @@ impl Tool {
             (None, Some(file)) => Character::load(file)?,
             (None, None) => Character::default(),
         };
+        let mut source_place = place(&from, from_cont.as_ref()).map_err(|error| of_path(error).at(source))?;
+        if options.contents {
+            source_place = source_place.inside().map_err(|error| of_path(error).at(source))?;
+        }
         let to_cont = match &to {
             Address::Container(pool, cont, _) => Some(self.mount_or_make(pool, cont.as_deref(), &character)?),
             Address::Machine(_) => None,
@@ -75,7 +81,6 @@ impl Tool {
         if let (Some(_), None, Some(file)) = (&from_cont, &to_cont, character_file) {
             character.save(file)?;
         }
-        let source_place = place(&from, from_cont.as_ref()).map_err(|error| of_path(error).at(source))?;
         let target_place = place(&to, to_cont.as_ref()).map_err(|error| of_path(error).at(target))?;
         let counts = Counts::default();
         let job = Job { source: source_place, target: target_place, counts: &counts };
@@ -83,7 +88,7 @@ impl Tool {
             .map_err(|error| of_copy(error).at(format!("failed to copy {source} -> {target}")))?;
         let outcome = outcome(&counts, target, from_cont.as_ref(), to_cont.as_ref())?;
         let unsupported = counts.unsupported.load(Ordering::Relaxed);
-        let failure = (unsupported > 0 && !ignore_unsupported).then(|| {
+        let failure = (unsupported > 0 && !options.ignore_unsupported).then(|| {
             Der::NOTSUPPORTED.err(format!(
                 "the copy is complete, but of {unsupported} entries something could not be kept: extended attributes, \
                  hard links, or devices as a whole; --ignore-unsupported takes that for success"
@@ -276,6 +281,15 @@ impl Place {
             Some(name) => self.directory.directory(name),
             None => Ok(self.directory.clone()),
         }
+    }
+
+    /// The same directory without its name, like a container's root: a copy then fills its destination.
+    fn inside(self) -> io::Result<Place> {
+        let entry = self.name.as_ref().map(|name| self.directory.entry(name)).transpose()?.flatten();
+        if entry.is_some_and(|entry| entry.kind != Kind::Directory) {
+            return Err(invalid("--contents needs a directory as the source; leave it out to copy a file"));
+        }
+        Ok(Place { directory: self.open()?, name: None, ..self })
     }
 
     /// The place that the copy gets: in this one if that is a directory, unless it is one that an earlier try has begun.
