@@ -180,6 +180,12 @@ fn contents_fill_the_destination() {
         let refused = copy.current_dir(folder.path()).args(["fs", "copy", "--contents", "-s", from, "-d", to]).output();
         assert_eq!(refused.expect("the tool runs").status.code(), Some(1), "{from} to {to}");
     }
+    fs::create_dir_all(folder.path().join("back/a/a")).expect("a directory");
+    let mut copy = system.command("daos");
+    let refused =
+        copy.current_dir(folder.path()).args(["fs", "copy", "--contents", "-s", "back/a", "-d", "back"]).output();
+    let refused = refused.expect("the tool runs");
+    assert!((text(&refused.stdout) + &text(&refused.stderr)).contains("would overwrite its source"));
     assert!(!daos(&system, folder.path(), &["cont", "list", "dev"]).contains("new"), "a refused copy made a container");
     same(&tree(&folder.path().join("tree")), &wanted);
 }

@@ -247,6 +247,11 @@ impl Job<'_> {
                 return Err(invalid("a directory can't be copied into itself"));
             }
         }
+        if kind == Kind::Directory && source.tree == target.tree && source.would_overwrite_itself_from(&target)? {
+            return Err(invalid(
+                "the copy would overwrite its source, which is inside the destination; rename the source",
+            ));
+        }
         if kind == Kind::File {
             let name = source.name.unwrap_or_default();
             let new_name = target.name.ok_or_else(|| invalid("the destination is a directory"))?;
@@ -290,6 +295,15 @@ impl Place {
             return Err(invalid("--contents needs a directory as the source; leave it out to copy a file"));
         }
         Ok(Place { directory: self.open()?, name: None, ..self })
+    }
+
+    /// Whether this directory is below `target`, and has an entry whose copy there would lead back to it.
+    fn would_overwrite_itself_from(&self, target: &Place) -> io::Result<bool> {
+        let below = self.path.strip_prefix(&target.path[..]).and_then(|rest| rest.strip_prefix(b"/"));
+        match below.and_then(|rest| rest.split(|byte| *byte == b'/').next()) {
+            Some(first) => Ok(self.open()?.entry(first)?.is_some()),
+            None => Ok(false),
+        }
     }
 
     /// The place that the copy gets: in this one if that is a directory, unless it is one that an earlier try has begun.
