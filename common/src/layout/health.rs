@@ -89,7 +89,7 @@ pub enum StoreLoss {
 }
 
 /// What decides whether failures can have cost a container data.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Exposure {
     /// Failures that each of its objects tolerates.
     pub tolerated: u32,
@@ -196,6 +196,11 @@ impl Losses {
         self.containers.contains_key(&cont)
     }
 
+    /// The containers that may have frozen groups.
+    pub fn affected(&self) -> impl Iterator<Item = Uuid> {
+        self.containers.keys().copied()
+    }
+
     /// Whether neither redundancy nor a frozen group waits for a target: it is new, or all its shards have moved.
     pub fn can_do_without(&self, target: &Target) -> bool {
         target.spared == Spared::Absent || (target.spared == Spared::All && self.is_empty())
@@ -213,9 +218,10 @@ impl Losses {
         self.outages.iter().filter(is_own).any(|outage| outage.may_break(map, widths))
     }
 
-    /// Whether groups of these widths may be frozen in any container.
-    pub fn may_freeze_any(&self, map: &PoolMap, widths: &[Width]) -> bool {
-        self.outages.iter().any(|outage| outage.may_break(map, widths))
+    /// Whether two containers have the same outages and the same recovery.
+    pub fn are_alike(&self, one: Uuid, other: Uuid) -> bool {
+        let course = |cont| self.containers.get(&cont).map(|it| (it.spread.level, &it.outages, &it.recovery));
+        course(one) == course(other)
     }
 
     /// Whether all groups of a container are frozen, and stay so for now.

@@ -136,8 +136,10 @@ impl MapService {
         state.cont_kinds().map(|(_, it)| Protection { level: it.spread().level, factor: it.factor() }).collect()
     }
 
-    fn may_have_unprotected(&self) -> bool {
-        self.db.state.borrow().cont_kinds().any(|(_, it)| it.tolerated() < it.factor())
+    /// What all their objects survive: a container of release 0.1 may have classes below its factor.
+    fn weakest_protections(&self) -> HashSet<Protection> {
+        let state = self.db.state.borrow();
+        state.cont_kinds().map(|(_, it)| Protection { level: it.spread().level, factor: it.tolerated() }).collect()
     }
 
     /// The map without some targets, and without all that have a problem.
@@ -153,11 +155,9 @@ impl MapService {
     /// Whether all data has enough shards on other targets that work.
     pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
         let map = self.without_unwell(map, ids)?;
-        if self.frozen_groups_need(&map, ids)? {
-            return Ok(false);
-        }
         let redundant = self.without_vacated(&map);
-        Ok(self.protections().iter().all(|it| it.covers(if it.factor > 0 { &redundant } else { &map })))
+        let covers = |it: &Protection| it.covers(if it.factor > 0 { &redundant } else { &map });
+        Ok(self.weakest_protections().iter().all(covers) && !self.frozen_groups_need(&map, ids)?)
     }
 
     /// Whether some redundant container can go on without these targets.
@@ -225,7 +225,6 @@ impl MapService {
         let condition = self.shards().problems.get(&id).map(|problem| problem.condition);
         Ok(match condition {
             None | Some(Condition::Serving) => Verdict::Serve,
-            Some(Condition::Failing) if self.may_have_unprotected() => Verdict::Kept,
             Some(Condition::Failing) if self.can_spare(map, &[id])? => Verdict::Dispensable,
             Some(Condition::Failing) => Verdict::Kept,
             _ if map.targets[id as usize].state.failed() => Verdict::Excluded,

@@ -295,7 +295,7 @@ impl MapService {
         };
         let degraded = map.targets.iter().any(|it| (!it.is_read() || is_broken(it)) && it.spared == Spared::None)
             || self.lacks_spares(&map)
-            || self.pool_may_have_frozen_groups(&map);
+            || self.has_frozen_within_factor(&map);
         RebuildStatus { state, version, degraded, ..RebuildStatus::default() }
     }
 }

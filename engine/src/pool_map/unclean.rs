@@ -135,7 +135,7 @@ impl MapService {
         }
         Err(Der::RF.err(format!(
             "ranks with the only copies of container {uuid} are away, and may return with them. Bring them back (dmg system start), \
-             or give them up (dmg pool exclude), and wait for the rebuild"
+             or give them up (dmg pool exclude, then daos container set-prop status:healthy), and wait for the rebuild"
         )))
     }
 

@@ -1,11 +1,13 @@
 //! What engines tell `dmg system health`.
 
 use super::Scene;
+use daos_sim::client::Client;
 use daos_sim::device::Behaviour;
 use daos_sim::world::World;
 use futures_util::future::{join, join_all};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use uuid::Uuid;
 
 async fn until_kinds(world: &World, wanted: &[&str]) {
     let mut kinds = BTreeSet::new();
@@ -62,6 +64,22 @@ fn unreadable_groups_are_told() {
         assert!(world.query_pool("tank").await.unwrap().rebuild.unwrap().degraded);
         world.keep_down(3, false);
         until_kinds(world, &["targets_out", "too_wide"]).await;
+    });
+}
+
+/// Aim: two failures that a container has survived don't count against a less redundant one that is created afterwards.
+#[test]
+fn a_new_container_is_not_degraded_by_earlier_failures() {
+    Scene::play(7, 5, "RP_3G1", async |scene @ Scene { world, .. }| {
+        scene.write(0, b"dkey", 1).await;
+        for rank in [5, 6] {
+            world.keep_down(rank, true);
+            world.kill(rank);
+        }
+        world.sleep(Duration::from_secs(60)).await;
+        Client::connect_to(world, "tank", 1, (Uuid::from_u128(8), 1), ["RP_2G1"; 2]).await.expect("a container");
+        until_kinds(world, &["targets_out"]).await;
+        assert!(!world.query_pool("tank").await.unwrap().rebuild.unwrap().degraded);
     });
 }
 
