@@ -181,11 +181,18 @@ fn contents_fill_the_destination() {
         assert_eq!(refused.expect("the tool runs").status.code(), Some(1), "{from} to {to}");
     }
     fs::create_dir_all(folder.path().join("back/a/a")).expect("a directory");
-    let mut copy = system.command("daos");
-    let refused =
-        copy.current_dir(folder.path()).args(["fs", "copy", "--contents", "-s", "back/a", "-d", "back"]).output();
-    let refused = refused.expect("the tool runs");
-    assert!((text(&refused.stdout) + &text(&refused.stderr)).contains("would overwrite its source"));
+    fs::create_dir(folder.path().join("back/beside")).expect("a directory");
+    std::os::unix::fs::symlink(".", folder.path().join("back/here")).expect("a link");
+    daos(&system, folder.path(), &["fs", "copy", "--contents", "-s", "back", "-d", "daos://dev/nested"]);
+    for top in ["back", "daos://dev/nested"] {
+        for from in ["a", "beside/../a", "here/a"].map(|path| format!("{top}/{path}")) {
+            let mut copy = system.command("daos");
+            let refused = copy.current_dir(folder.path()).args(["fs", "copy", "--contents", "-s", &from, "-d", top]);
+            let refused = refused.output().expect("the tool runs");
+            let said = text(&refused.stdout) + &text(&refused.stderr);
+            assert!(said.contains("would overwrite its source"), "{from}: {said}");
+        }
+    }
     assert!(!daos(&system, folder.path(), &["cont", "list", "dev"]).contains("new"), "a refused copy made a container");
     same(&tree(&folder.path().join("tree")), &wanted);
 }

@@ -13,6 +13,7 @@ use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use daos_dfs::layout::entry::NAME_MAX;
+use daos_dfs::ops::ancestry;
 use daos_dfs::uns;
 use daos_tool::copy::posix::PosixDirectory;
 use daos_tool::copy::tree::{Directory, Kind};
@@ -173,8 +174,10 @@ fn place(address: &Address, mounted: Option<&Mounted>) -> io::Result<Place> {
             }
             let (directory, name) = mounted.fs.parent(path).map_err(files::failure)?;
             let tree = mounted.fs.dfs().cont_uuid.to_string();
-            let directory = Open::directory(mounted.fs.clone(), directory);
-            Ok(Place { tree, path: plain(path), directory, name })
+            // Without `..` and symbolic links, so that two places can be compared.
+            let above = ancestry::path_of(mounted.fs.dfs(), &directory).map_err(files::failure)?;
+            let path = plain(&[&above[..], b"/", name.as_deref().unwrap_or_default()].concat());
+            Ok(Place { tree, path, directory: Open::directory(mounted.fs.clone(), directory), name })
         }
         (Address::Machine(path), _) => {
             let name = path.file_name().map(|name| name.as_bytes().to_vec());
