@@ -34,11 +34,16 @@ def read_back(directory, number):
         return file.read() == content(number)
 
 
+def record(number):
+    return b"%063d\n" % number
+
+
 def append(log, number):
-    os.write(log, b"%063d\n" % number)
+    os.write(log, record(number))
     os.fsync(log)
     os.posix_fadvise(log, 0, 0, os.POSIX_FADV_DONTNEED)
-    return os.fstat(log).st_size == (number + 1) * RECORD_BYTES and int(os.pread(log, RECORD_BYTES, number // 2 * RECORD_BYTES)) == number // 2
+    size = (number + 1) * RECORD_BYTES
+    return os.fstat(log).st_size == size and os.pread(log, size, 0) == b"".join(map(record, range(number + 1)))
 
 
 def has_names(directory, number):
