@@ -8,6 +8,7 @@ target=$(realpath "$stage/..")/crates
 elsewhere=$(mktemp -d)
 trap 'rm -rf "$elsewhere"' EXIT
 
+rm -f "$target"/package/*.crate
 cargo package --allow-dirty --no-verify --target-dir "$target" -p daos-common -p daos-sys -p daos-api
 for crate in "$target"/package/*.crate; do
     tar -xzf "$crate" -C "$elsewhere"

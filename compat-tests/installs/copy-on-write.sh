@@ -6,6 +6,8 @@ stage=$(realpath "$1")
 scripts=$(realpath "$(dirname "$0")/../../scripts")
 [ "$(id -u)" = 0 ] || exec "$scripts/cannot-run.sh" "full btrfs and XFS" "it needs root"
 "$scripts/install.sh" btrfs-progs xfsprogs
+# In a mount namespace of its own: one that another test makes meanwhile would keep the file system mounted.
+[ "${2:-}" = --inside ] || exec unshare --mount "$0" "$stage" --inside
 work=$(mktemp -d /var/tmp/daos-cow.XXXXXX)
 trap 'umount --quiet --lazy "$work/disk" || true; rm -rf --one-file-system "$work"' EXIT
 cd "$work"
