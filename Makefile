@@ -341,8 +341,10 @@ glibc: harness shipped-portable
 trees: harness
 	TREES_SEEDS=$(or $(SEEDS),50) TREES_FIRST=$(or $(FIRST),1) $(NEXTEST) --profile soak -E 'test(/^trees::/) & binary(system)'
 
-vol: stage
-	$(if $(VOL_DAOS), compat-tests/consumers/h5py.sh $(STAGE) $(VOL_DAOS))
+connector: stage
+	$(if $(VOL_DAOS),compat-tests/consumers/h5py.sh $(STAGE) $(VOL_DAOS),@scripts/cannot-run.sh daos_hdf5 "VOL_DAOS has to name HDF5's DAOS connector")
+
+vol: stage $(if $(VOL_DAOS),connector)
 	compat-tests/consumers/mpi.sh $(STAGE) HDF5
 	compat-tests/consumers/hdf5.sh $(STAGE) $(VOL_DAOS)
 

@@ -31,6 +31,11 @@ LIMIT_FACTOR = 4
 GRACE_S = 20
 #: What scripts/cannot-run.sh prints.
 NOT_RUN = re.compile(rb"^NOT RUN: ", re.MULTILINE)
+#: Variables that change what a step tests. The record is only of those in the table.
+SETTINGS = frozenset(
+    """CUTS DEPTH DRILLS ENGINES EVERY FAULTS FIRST FROM FUZZ_SECONDS MOUNT_SECONDS OLD_STAGE OPERATIONS PARTS PASTS PROFILE RENEW ROUNDS
+    SEED SEEDS SOAK_DIVISOR SPDK SUITE TIMES VALGRIND_SEEDS VOL_PROGRAMS VOL_WORDS WAYS""".split()
+)
 
 
 class Verdict(StrEnum):
@@ -110,8 +115,11 @@ class Run:
         # `stage` is part of `harness`. Staging again would replace programs under the step beside this one.
         made = ["setup", *step.needs, *(["stage"] if "harness" in step.needs else [])]
         command = ["make", "--no-print-directory", *(f"--assume-old={it}" for it in made), step.name, *step.settings.split()]
-        with log.open("wb") as output:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+        # Without the options of the make that runs this, such as --ignore-errors.
+        environment = {**os.environ, "MAKEFLAGS": "", "NOT_RUN_FILE": str(log.absolute())}
+        log.write_bytes(b"")
+        with log.open("ab") as output:
+            self.process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
 
     def poll(self) -> Outcome | None:
         seconds = time.monotonic() - self.began
@@ -208,6 +216,8 @@ def main(names: list[str]) -> int:
     soak = os.environ.get("SOAK") or "1"
     if not re.fullmatch(r"[1-9][0-9]{0,3}", soak):
         sys.exit(f"test-long: SOAK={soak} is no factor; give a whole number from 1 to 9999")
+    if given := SETTINGS & os.environ.keys():
+        sys.exit(f"test-long: {min(given)} would change what the steps test; unset it, or make a step's target by itself")
     lines = [line for line in TABLE.read_text().splitlines() if line and not line.startswith("#")]
     if sum(Step.parse(line, 1).minutes for line in lines) > MINUTES_MAX:
         sys.exit(f"test-long: the budgets in {TABLE} exceed {MINUTES_MAX} minutes; shorten a step")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 TREE = Path(__file__).resolve().parents[2]
 MAKEFILE = """
-.PHONY: built first second hanging absent editing
+.PHONY: built first second hanging absent hidden editing
 built:
 \t@echo built >>target/done; test ! -e target/break-built
 first second: built
@@ -20,10 +20,16 @@ hanging:
 \t@sleep 600 & echo $$! >target/new; mv target/new target/sleeper; wait
 absent:
 \t@echo "NOT RUN: absent: it needs root"
+hidden:
+\t@./cannot-run.sh hidden "it needs root" 2>/dev/null
 editing:
 \t@echo >>Makefile
 """
 STEPS = ["built 0 1 -", "first 2 1 built SEEDS=3*", "second 1 1 built DIVISOR=100/"]
+
+
+def manual_table():
+    return (TREE / "docs/contributing.md").read_text().split("| target | what | settings |")[1].split("\n\n")[0]
 
 
 class LongTier(unittest.TestCase):
@@ -31,6 +37,9 @@ class LongTier(unittest.TestCase):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.top / "target").mkdir()
         shutil.copy(TREE / "scripts/long.py", self.top)
+        script = (TREE / "scripts/cannot-run.sh").read_text()
+        (self.top / "cannot-run.sh").write_text(script.replace("/../target", "/target"))
+        (self.top / "cannot-run.sh").chmod(0o755)
         (self.top / "long.tsv").write_text("".join("\t".join(step.split()) + "\n" for step in steps))
         (self.top / "Makefile").write_text(MAKEFILE)
         (self.top / ".gitignore").write_text("target\n")
@@ -82,10 +91,11 @@ class LongTier(unittest.TestCase):
         self.set_up(STEPS)
         (self.top / "target/break-built").touch()
         self.check("built", 1, "0 passed, 1 failed, 2 not run")
+        self.check("built", 1, "0 passed, 1 failed, 2 not run", MAKEFLAGS="i")
 
     def test_what_was_not_tested_does_not_pass(self):
-        self.set_up(["absent 1 1 -", "hanging 1 0.01 -", "editing 2 1 -"])
-        self.assertIn("timed out", self.check("", 1, "0 passed, 1 failed, 2 not run", "absent", "hanging"))
+        self.set_up(["absent 1 1 -", "hidden 1 1 -", "hanging 1 0.01 -", "editing 2 1 -"])
+        self.assertIn("timed out", self.check("", 1, "0 passed, 1 failed, 3 not run", "absent", "hidden", "hanging"))
         self.assert_sleeper_has_ended()
         self.check("", 1, "changed during editing", "editing")
 
@@ -104,12 +114,13 @@ class LongTier(unittest.TestCase):
         self.set_up(STEPS)
         self.check("", 1, "there is no step third", "third")
         self.check("", 1, "SOAK=0.5 is no factor", SOAK="0.5")
+        for name in set(re.findall(r"`([A-Z_]+)(?==|`)", manual_table())) - {"KEEP", "VOL_DAOS"}:
+            self.check("", 1, f"{name} would change", **{name: "1"})
         self.set_up(["first 2 361 -"])
         self.check("", 1, "exceed 360 minutes")
 
     def test_the_table_has_the_steps_of_the_manual_within_six_hours(self):
         rows = [line.split("\t") for line in (TREE / "scripts/long.tsv").read_text().splitlines() if line and not line.startswith("#")]
-        section = (TREE / "docs/contributing.md").read_text().split("| target | what | settings |")[1].split("\n\n")[0]
-        listed = {name for cell in re.findall(r"^\| (`.*?) \|", section, re.MULTILINE) for name in re.findall(r"`(.*?)`", cell)}
+        listed = {name for cell in re.findall(r"^\| (`.*?) \|", manual_table(), re.MULTILINE) for name in re.findall(r"`(.*?)`", cell)}
         self.assertEqual({row[0] for row in rows if row[1] != "0"}, listed)
         self.assertLessEqual(sum(float(row[2]) for row in rows), 360)
