@@ -6,5 +6,5 @@ stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 built=$(dirname "$stage")/parquet
 # The program links libdaos.so, as any other that uses the crate.
-LIBRARY_PATH=$stage/lib cargo build --manifest-path "$here/parquet/Cargo.toml" --target-dir "$built"
+LIBRARY_PATH=$stage/lib cargo build --locked --manifest-path "$here/parquet/Cargo.toml" --target-dir "$built"
 LD_LIBRARY_PATH=$stage/lib "$stage/bin/daos_server" dev -- "$built/debug/parquet-on-daos"
