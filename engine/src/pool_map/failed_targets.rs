@@ -77,11 +77,16 @@ impl MapService {
         cluster: &Rc<Cluster>,
         request: ShardReportRequest,
     ) -> Result<ShardReportReply> {
-        let ShardReportRequest { rank, shards, .. } = request;
+        let ShardReportRequest { rank, mut shards, .. } = request;
         // None for a rank that is about to be added.
         let ids: Vec<u32> =
             self.db.state.borrow().map.iter().flat_map(|map| map.targets_of(rank)).map(|it| it.id).collect();
         let mut verdicts = vec![Verdict::Serve; shards.len()];
+        // Release 0.3 gave every rank of a new pool the same number of targets, also a rank that has fewer.
+        if shards.len() < ids.len() {
+            let problem = Some(format!("it doesn't exist: the engine has only {} of the pool's targets", shards.len()));
+            shards.resize(ids.len(), ShardReport { condition: Condition::Failed, watermark: None, problem });
+        }
         let note = || ids.iter().zip(&shards).try_for_each(|(id, report)| self.note_report(*id, report));
         if shards.iter().all(|report| report.condition == Condition::Serving) {
             note()?;

@@ -1,7 +1,7 @@
 //! When a target with failed storage leaves its pool, and when it stays. `daos_sim --disks` tries the faults at random.
 
 use crate::Scene;
-use daos_common::Der;
+use daos_common::{Der, Rank};
 use daos_engine::mgmt::calls;
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::PoolQueryResp;
@@ -11,6 +11,8 @@ use daos_sim::device::{Behaviour, Device};
 use daos_sim::enclosure::Tier;
 use daos_sim::register::What;
 use daos_sim::world::World;
+use daos_wire::Opcode;
+use daos_wire::shards::{Condition, ShardReport, ShardReportReply, ShardReportRequest};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::cell::RefCell;
@@ -163,6 +165,22 @@ fn the_last_copy_is_kept_after_a_rebuild_without_spares() {
 #[test]
 fn the_last_shards_are_kept_after_a_rebuild_without_spares() {
     lose_device_after_rank(3, "EC_2P1G1", 3);
+}
+
+/// Aim: a target of the map that its engine doesn't have is excluded, as release 0.3 made them on unequal hosts.
+#[test]
+fn a_target_that_does_not_exist_is_excluded() {
+    Scene::play_in(world, 1, "RP_2G1", async |scene @ Scene { world, .. }| {
+        let before = pool_after(scene, 60).await;
+        let (leader, rank) = (before.svc_ldr, (before.svc_ldr + 1) % 3);
+        let shards = vec![ShardReport { condition: Condition::Serving, watermark: None, problem: None }];
+        let request = ShardReportRequest { pool: before.uuid.parse().expect("a UUID"), rank: Rank(rank), shards };
+        let cluster = world.service(rank).expect("an engine").cluster.clone();
+        let reply: ShardReportReply = cluster.call_rank(Rank(leader), Opcode::PoolShardReport, &request).await.unwrap();
+        assert_eq!(reply.verdicts.len(), 1);
+        let pool = pool_after(scene, 0).await;
+        assert!(pool.disabled_targets == 1 && format!("{:?}", pool.problems).contains("doesn't exist"), "{pool:?}");
+    });
 }
 
 /// Aim: a device with too many errors stays in use while a container without redundancy exists, and not afterwards.
