@@ -478,3 +478,18 @@ fn rollback_restores_times() {
         mounted("list | diff ../before -; cd .snap/before; list | diff ../../../before -");
     }
 }
+
+/// Aim: a container can be rolled back and destroyed right after `umount`, which returns before dfuse has closed it.
+#[test]
+fn rollback_follows_an_unmount() {
+    if !there_is_fuse() {
+        return;
+    }
+    succeeds(
+        &System::start(&[]),
+        "mkdir m; daos container create dev c --type POSIX >/dev/null
+         use() { dfuse m dev c; mkdir m/.snap/$1; echo $1 >m/file; flock m/file true; fusermount3 -u m; }
+         for n in a b c d e; do use $n; daos container rollback dev c --snap $n >/dev/null; done
+         use last; daos container destroy dev c >/dev/null",
+    );
+}

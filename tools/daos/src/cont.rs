@@ -1,5 +1,6 @@
 //! `daos container`: life, properties, access control.
 
+use crate::dfuse::once_closed;
 use crate::{Open, Tool, files, names, open_cont};
 use daos_api::ContRef;
 use daos_api::{Container, DfsAttributes, Pool, PropList, create_posix, query_posix, set_posix_owner};
@@ -88,7 +89,7 @@ impl Tool {
             uns::destroy(pool.as_ref(), path, force).map_err(|error| place(files::error(error)))?;
             return Ok(Outcome::new(Value::Null, format!("Successfully destroyed container {}", path.display())));
         }
-        Container::destroy(pool.as_ref(), &name, force).map_err(place)?;
+        once_closed(|| Container::destroy(pool.as_ref(), &name, force)).map_err(place)?;
         Ok(Outcome::new(Value::Null, format!("Successfully destroyed container {name}")))
     }
 

@@ -9,6 +9,7 @@ use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
+use std::time::Duration;
 
 /// Tells what the mount of a path has in memory, and whether an inode is.
 pub fn query(path: &Path, inode: Option<u64>) -> Result<Outcome> {
@@ -58,4 +59,17 @@ fn text_of(usage: &Usage) -> String {
     format!(
         "DFuse descriptor usage.\n      Pools: {pools}\n Containers: {containers}\n     Inodes: {inodes}\n Open files: {open_files}\n"
     )
+}
+
+/// Repeats what open handles forbid, for a moment: dfuse closes its own only after `umount` has returned.
+pub fn once_closed(attempt: impl Fn() -> Result<()>) -> Result<()> {
+    const PAUSE: Duration = Duration::from_millis(50);
+    const REPEATS: u32 = 40;
+    for _ in 0..REPEATS {
+        match attempt() {
+            Err(error) if error.code() == Der::BUSY => std::thread::sleep(PAUSE),
+            ended => return ended,
+        }
+    }
+    attempt()
 }

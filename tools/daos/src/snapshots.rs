@@ -1,5 +1,6 @@
 //! `daos container create-snap`, `list-snap`, `destroy-snap`, `rollback`.
 
+use crate::dfuse::once_closed;
 use crate::{Open, Tool};
 use daos_api::{ContRef, Snapshot};
 use daos_cli::Outcome;
@@ -36,7 +37,8 @@ impl Tool {
     pub fn rollback(&self, which: &ContArgs, epoch: Option<&str>, name: Option<&str>) -> Result<Outcome> {
         let epoch = epoch.map(options::epoch).transpose()?;
         self.on_cont(which, Open::Write, |cont, _| {
-            cont.roll_back(epoch.map_or_else(|| by_name(cont, name), Ok)?)?;
+            let epoch = epoch.map_or_else(|| by_name(cont, name), Ok)?;
+            once_closed(|| cont.roll_back(epoch))?;
             Ok(Outcome::new(Value::Null, ""))
         })
     }
