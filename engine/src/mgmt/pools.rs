@@ -147,6 +147,10 @@ async fn try_once(service: &Rc<Service>, method: Method, body: &[u8], id: &str, 
                     last = error;
                 }
             }
+            // Released engines have no error code for that.
+            Err(error) if error.code() == Der::INVAL && error.message().contains("no method has the number") => {
+                return Err(Der::NOTSUPPORTED.err(format!("rank {rank} is of an older release; upgrade it")));
+            }
             Err(error) => return Err(error),
         }
     }
