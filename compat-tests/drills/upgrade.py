@@ -175,6 +175,8 @@ def upgrade(site):
         site.check_releases(upgraded)
         if upgraded == len(site.hosts) - 1 and first_version < 5:
             assert attempt("dmg pool upgrade tank").returncode == 1, "a pool with an old rank was upgraded"
+        if first_version == 5:
+            assert attempt("dmg pool upgrade tank --balance").returncode == 1, "--balance was accepted beside an old rank"
         page.follow(server, {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
         site.await_progress()
     site.check_releases(len(site.hosts))
@@ -186,6 +188,8 @@ def upgrade(site):
     site.await_progress()
 
     page.follow(client, {"kill --signal=KILL daos_agent": site.agent.kill, "restart daos_agent": site.restart_agent})
+    refused = attempt("dmg pool upgrade tank --balance")
+    assert refused.returncode == 1 and "such clients would fail" in refused.stdout + refused.stderr, refused
     site.mount("new-copied", NEW, "replicas")
     site.await_progress()
     for load in site.loads:

@@ -64,8 +64,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
     match opcode {
         Opcode::PoolConnect => {
             let request = decode(body)?;
-            pool.check_client(wire::version_of(body))?;
-            encode(pool.connect(cluster, request).await)
+            encode(pool.connect(cluster, request, wire::version_of(body)).await)
         }
         Opcode::PoolDisconnect => encode(pool.disconnect(cluster, handle()?).await),
         Opcode::PoolQuery => encode(pool.query(cluster, decode(body)?).await),

@@ -4,6 +4,7 @@
 //! to the next one, which closes the rest.
 
 use super::service::PoolService;
+use super::upgrade::BALANCES_SINCE;
 use crate::membership::cluster::Cluster;
 use crate::node::credentials;
 use crate::pool_db::props;
@@ -18,11 +19,17 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 impl PoolService {
-    /// Opens a handle.
+    /// Opens a handle for a client with this version of the protocol.
     ///
     /// # Errors
-    /// `NO_PERM`: the ACL; `BUSY`: exclusive, now or wanted; `INVAL`; what validating the credential says.
-    pub async fn connect(&self, cluster: &Rc<Cluster>, request: PoolConnectRequest) -> Result<PoolConnectReply> {
+    /// `NO_PERM`: the ACL; `BUSY`: exclusive, now or wanted; `INVAL`; `NOTSUPPORTED`; what validating the credential says.
+    pub async fn connect(
+        &self,
+        cluster: &Rc<Cluster>,
+        request: PoolConnectRequest,
+        version: u16,
+    ) -> Result<PoolConnectReply> {
+        self.check_client(version)?;
         if request.handle.is_nil() {
             return Err(Der::INVAL.err("a nil pool handle"));
         }
@@ -43,7 +50,7 @@ impl PoolService {
             })?;
         self.check_exclusive(request.flags)?;
         let handle = PoolHandle {
-            flags: request.flags,
+            flags: request.flags | if version >= BALANCES_SINCE { PoolHandle::KNOWS_BALANCING } else { 0 },
             user: caller.user.name,
             groups: caller.user.groups,
             machine: caller.machine,
@@ -56,7 +63,7 @@ impl PoolService {
 
     fn is_resend(&self, request: &PoolConnectRequest) -> Result<bool> {
         match self.db.state.borrow().handles.get(&request.handle) {
-            Some(open) if open.flags == request.flags => Ok(true),
+            Some(open) if open.flags & !PoolHandle::KNOWS_BALANCING == request.flags => Ok(true),
             Some(_) => Err(Der::EXIST.err(format!("pool handle {} is open in another mode", request.handle))),
             None => Ok(false),
         }

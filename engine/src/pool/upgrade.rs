@@ -8,7 +8,7 @@
 use super::service::PoolService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::extras::{BalancingOrdered, Extra};
-use crate::pool_db::records::{Change, FORMAT_VERSION};
+use crate::pool_db::records::{Change, FORMAT_VERSION, PoolHandle};
 use daos_common::pool_map::Balancing;
 use daos_common::props::{self, BALANCED_POOL_VERSION, POOL_VERSION, Prop, PropValue, UpgradeStatus, po};
 use daos_common::{Der, Rank, Result};
@@ -46,9 +46,9 @@ const USED_MAX: u64 = 60;
 pub enum Placement {
     /// Nothing.
     Kept,
-    /// It becomes balanced, if there is room for the move.
+    /// It becomes balanced, if there is room for the move and no older client is connected.
     Balanced,
-    /// The same, however full the pool is.
+    /// The same, in any case.
     Forced,
 }
 
@@ -56,7 +56,7 @@ impl PoolService {
     /// Begins the upgrade, and waits a little for its end.
     ///
     /// # Errors
-    /// `NOTSUPPORTED`: a rank is of an older release; `NOSPACE`: a target is too full; a rank doesn't answer.
+    /// `NOTSUPPORTED`: a rank is of an older release; `NOSPACE`: a target is too full; `BUSY`: older clients are connected; a rank doesn't answer.
     pub async fn upgrade(self: &Rc<Self>, cluster: &Rc<Cluster>, placement: Placement) -> Result<()> {
         cluster.require_version(&self.db.all_ranks(), UPGRADES_SINCE).await.map_err(|error| match error.code() {
             Der::NOTSUPPORTED => error,
@@ -99,6 +99,20 @@ impl PoolService {
         Ok(())
     }
 
+    fn check_connected_clients(&self) -> Result<()> {
+        let state = self.db.state.borrow();
+        let mut older = state.handles.values().filter(|it| it.flags & PoolHandle::KNOWS_BALANCING == 0);
+        let Some(first) = older.next() else { return Ok(()) };
+        let why = format!(
+            "clients or servers of release 0.3 or older have made {} of its connections, one for host {:?}; such clients would fail",
+            1 + older.count(),
+            first.machine
+        );
+        Err(Der::BUSY
+            .err(why)
+            .or_remedy("mount and start them again with this release, run `dmg pool evict`, or add --force"))
+    }
+
     async fn begin_balancing(&self, cluster: &Rc<Cluster>, placement: Placement) -> Result<()> {
         if self.db.map().balancing != Balancing::Off {
             return Ok(());
@@ -111,6 +125,9 @@ impl PoolService {
         if placement != Placement::Forced && (0..2).any(is_short) {
             let why = format!("a target is over {USED_MAX} % full, and shards take twice their space while they move");
             return Err(Der::NOSPACE.err(why).or_remedy("remove data, run `dmg pool resize`, or add --force"));
+        }
+        if placement != Placement::Forced {
+            self.check_connected_clients()?;
         }
         let mut map = self.db.map();
         if !map

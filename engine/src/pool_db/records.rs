@@ -59,7 +59,7 @@ pub struct Meta {
 /// An open pool handle.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolHandle {
-    /// `daos_common::flags::OPEN_*`.
+    /// `daos_common::flags::OPEN_*`, and [`PoolHandle::KNOWS_BALANCING`].
     pub flags: u64,
     /// Name of who opened it, `name@`, validated.
     pub user: String,
@@ -71,6 +71,11 @@ pub struct PoolHandle {
     pub create_cont: bool,
     /// May delete any container.
     pub delete_cont: bool,
+}
+
+impl PoolHandle {
+    /// Its client knows balanced placement. It is a flag so that replicas of older releases keep it; their leaders never set it.
+    pub const KNOWS_BALANCING: u64 = 1 << 62;
 }
 
 /// A container.

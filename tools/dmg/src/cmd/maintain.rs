@@ -6,6 +6,7 @@ use super::wait::{self, Wait};
 use crate::context::{CALL_TIMEOUT, Context, LONG_TIMEOUT};
 use clap::{Args, Subcommand};
 use daos_cli::Outcome;
+use daos_common::props::BALANCED_POOL_VERSION;
 use daos_common::{Der, Error, Result};
 use daos_proto::mgmt::{PoolUpgradeReq, SystemEraseReq, SystemSelfHealEvalReq};
 use serde_json::Value;
@@ -52,7 +53,7 @@ pub struct Upgrade {
     /// Spread data by racks and by the sizes of hosts; clients of release 0.3 or older then can't use the pool
     #[arg(long)]
     balance: bool,
-    /// With --balance: even if targets are over 60 % full
+    /// With --balance: even if targets are over 60 % full, or such clients are connected
     #[arg(short = 'f', long, requires = "balance")]
     force: bool,
     #[command(flatten)]
@@ -76,8 +77,17 @@ impl Upgrade {
             })
             .await?;
         Error::from_status(answer.status, format!("pool {}: upgrade", self.pool))?;
-        if self.wait.wait {
-            let version = wait::for_upgrade(context, &self.pool).await?;
+        let ended = match self.wait.wait {
+            true => Some(wait::for_upgrade(context, &self.pool).await?),
+            false if self.balance => wait::version_unless_upgrading(context, &self.pool).await?,
+            false => None,
+        };
+        // Servers and engines of older releases ignore the option.
+        if self.balance && ended.is_some_and(|version| u64::from(version) < BALANCED_POOL_VERSION) {
+            let why = format!("pool {} is not balanced: a server of release 0.3 or older took the command", self.pool);
+            return Err(Der::NOTSUPPORTED.err(why).or_remedy("upgrade all servers first"));
+        }
+        if let Some(version) = ended.filter(|_| self.wait.wait) {
             return Ok(Outcome::new(
                 Value::Null,
                 format!("Pool-upgrade command succeeded: its global_version is {version}"),

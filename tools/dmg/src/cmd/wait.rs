@@ -118,20 +118,10 @@ pub(super) async fn for_rebuild(context: &Context, pool: &str) -> Result<PoolQue
 /// # Errors
 /// The upgrade has failed; as [`for_rebuild`].
 pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
-    let ask = |mut client: Mgmt| {
-        let request = PoolGetPropReq { sys: context.sys(), id: pool.to_owned(), ..Default::default() };
-        async move { client.pool_get_prop(request).await }
-    };
     let (mut progress, mut estimate) = (Progress::new(context), Estimate::default());
     loop {
-        let answer = context.mgmt("asking the pool", CALL_TIMEOUT, ask).await?;
-        Error::from_status(answer.status, format!("properties of pool {pool}"))?;
-        let is = |status: UpgradeStatus| {
-            answer
-                .properties
-                .iter()
-                .any(|it| it.number == po::UPGRADE_STATUS && it.value == Some(Value::Numval(status as u64)))
-        };
+        let status = upgrade_status(context, pool).await?;
+        let is = |wanted: UpgradeStatus| status == Some(wanted as u64);
         if is(UpgradeStatus::Failed) {
             return Err(Der::NOSPACE
                 .err("a target's memory tier is too full; remove data or `dmg pool resize`, and upgrade again"));
@@ -146,4 +136,25 @@ pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
         };
         progress.show(format!("Pool {pool}: upgrade in progress{done}")).await;
     }
+}
+
+/// A pool's version; `None` while an upgrade is in progress.
+pub(super) async fn version_unless_upgrading(context: &Context, pool: &str) -> Result<Option<u32>> {
+    match upgrade_status(context, pool).await? == Some(UpgradeStatus::InProgress as u64) {
+        true => Ok(None),
+        false => Ok(Some(query(context, pool, QUERY_REBUILD).await?.pool_layout_ver)),
+    }
+}
+
+async fn upgrade_status(context: &Context, pool: &str) -> Result<Option<u64>> {
+    let ask = |mut client: Mgmt| {
+        let request = PoolGetPropReq { sys: context.sys(), id: pool.to_owned(), ..Default::default() };
+        async move { client.pool_get_prop(request).await }
+    };
+    let answer = context.mgmt("asking the pool", CALL_TIMEOUT, ask).await?;
+    Error::from_status(answer.status, format!("properties of pool {pool}"))?;
+    Ok(answer.properties.iter().find_map(|it| match it.value {
+        Some(Value::Numval(status)) if it.number == po::UPGRADE_STATUS => Some(status),
+        _ => None,
+    }))
 }
