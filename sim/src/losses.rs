@@ -50,6 +50,10 @@ pub fn tell_alone(seed: u64, bug: Option<Bug>) -> Result<Outcome> {
     crate::run::alone(seed, bug, move || tell(seed))
 }
 
+fn container_of(first_client: u32) -> Uuid {
+    Uuid::from_u64_pair(u64::MAX, first_client.into())
+}
+
 /// The clients of one container.
 struct Users {
     classes: [&'static str; 2],
@@ -61,7 +65,7 @@ impl Users {
     async fn connect(world: &World, first: u32, factor: u32, classes: [&'static str; 2]) -> Result<Users> {
         let mut clients = Vec::new();
         for number in first..first + 2 {
-            let cont = (Uuid::from_u64_pair(u64::MAX, first.into()), factor);
+            let cont = (container_of(first), factor);
             clients.push(Client::connect_to(world, POOL, number, cont, classes).await?);
         }
         let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
@@ -236,7 +240,7 @@ async fn is_healed(world: &World, client: &Client, ranks: &Ranks, factor: u32) -
     if let Some(target) = pool.map.targets.iter().find(|target| !is_right(target)) {
         return Err(format!("target {} of rank {} is {:?}", target.index, target.rank, target.state));
     }
-    if pool.rebuild.state == RebuildState::Busy || pool.rebuild.degraded {
+    if pool.rebuild.state == RebuildState::Busy || (pool.rebuild.degraded && !only_weak_is_frozen(world).await) {
         return Err(format!("the rebuild is {:?}", pool.rebuild));
     }
     for object in [&client.object, &client.ledger] {
@@ -255,6 +259,12 @@ async fn is_healed(world: &World, client: &Client, ranks: &Ranks, factor: u32) -
         Ok(false) => Ok(()),
         other => Err(format!("whether the container is unclean: {other:?}")),
     }
+}
+
+/// The weaker container may have frozen groups without being unclean, if one of the ranks that it lost together has come back.
+async fn only_weak_is_frozen(world: &World) -> bool {
+    let frozen = Vec::from_iter(world.health().await.into_iter().filter(|it| it.kind == "frozen"));
+    !frozen.is_empty() && frozen.iter().all(|it| !it.subject.contains(&container_of(0).to_string()))
 }
 
 /// Brings all ranks back: then nothing of either container is lost.
