@@ -32,10 +32,11 @@ GRACE_S = 20
 #: What scripts/cannot-run.sh prints.
 NOT_RUN = re.compile(rb"^NOT RUN: ", re.MULTILINE)
 #: Variables that change what a step tests. The record is only of those in the table.
-SETTINGS = frozenset(
-    """CUTS DEPTH DRILLS ENGINES EVERY FAULTS FIRST FROM FUZZ_SECONDS MOUNT_SECONDS OLD_STAGE OPERATIONS PARTS PASTS PROFILE RENEW ROUNDS
-    SEED SEEDS SOAK_DIVISOR SPDK SUITE TIMES VALGRIND_SEEDS VOL_PROGRAMS VOL_WORDS WAYS""".split()
-)
+SETTINGS = {
+    *("CUTS", "DEPTH", "DRILLS", "ENGINES", "EVERY", "FAULTS", "FIRST", "FROM", "FUZZ_SECONDS", "MOUNT_SECONDS", "OLD_STAGE"),
+    *("OPERATIONS", "PARTS", "PASTS", "PROFILE", "RENEW", "ROUNDS", "SEED", "SEEDS", "SOAK_DIVISOR", "SPDK", "SUITE", "TIMES"),
+    *("VALGRIND_SEEDS", "VOL_PROGRAMS", "VOL_WORDS", "WAYS"),
+}
 
 
 class Verdict(StrEnum):
