@@ -342,7 +342,11 @@ trees: harness
 	TREES_SEEDS=$(or $(SEEDS),50) TREES_FIRST=$(or $(FIRST),1) $(NEXTEST) --profile soak -E 'test(/^trees::/) & binary(system)'
 
 connector: stage
-	$(if $(VOL_DAOS),compat-tests/consumers/h5py.sh $(STAGE) $(VOL_DAOS),@scripts/cannot-run.sh daos_hdf5 "VOL_DAOS has to name HDF5's DAOS connector")
+ifeq ($(VOL_DAOS),)
+	@scripts/cannot-run.sh daos_hdf5 "VOL_DAOS has to name HDF5's DAOS connector"
+else
+	compat-tests/consumers/h5py.sh $(STAGE) $(VOL_DAOS)
+endif
 
 vol: stage $(if $(VOL_DAOS),connector)
 	compat-tests/consumers/mpi.sh $(STAGE) HDF5
