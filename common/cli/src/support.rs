@@ -5,13 +5,16 @@ use clap::Args;
 use daos_common::{Der, Error, Result};
 use daos_proto::ctl::CollectLogReq;
 use std::fs;
-use std::io::{BufRead, BufReader, BufWriter, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 /// Commands whose output is collected; no others are run.
 pub const SYSTEM_COMMANDS: [&str; 8] =
     ["dmesg", "df -h", "mount", "ps axf", "lspci -D", "sysctl -a", "dpkg -l", "rpm -qa"];
+/// How long each may take. `df` waits for every mount, and logs are often collected because one hangs.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 
 macro_rules! parts {
     ($($name:ident = $number:literal, $doc:literal;)*) => {
@@ -296,18 +299,40 @@ pub fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes what a command says into a file of its name; of one that isn't installed, that.
+/// Writes what a command says into a file of its name; of one that isn't installed or doesn't end, that.
 ///
 /// # Errors
 /// What the file system says.
 pub fn keep_output(line: &str, folder: &Path) -> Result<()> {
+    keep_output_within(line, folder, COMMAND_TIMEOUT)
+}
+
+fn keep_output_within(line: &str, folder: &Path, timeout: Duration) -> Result<()> {
+    make_folder(folder)?;
+    let path = folder.join(line.replace(" -", "_").replace(' ', "_"));
+    let kept = fs::File::create(&path).and_then(|mut file| match run_into(line, &file, timeout) {
+        Ok(()) => Ok(()),
+        Err(error) => writeln!(file, "{line}: {error}"),
+    });
+    kept.map_err(|error| Error::from(error).at(path.display()))
+}
+
+fn run_into(line: &str, file: &fs::File, timeout: Duration) -> io::Result<()> {
     let mut words = line.split(' ');
     let mut command = Command::new(words.next().unwrap_or_default());
-    let said = match command.args(words).stdin(Stdio::null()).output() {
-        Ok(output) => [output.stdout, output.stderr].concat(),
-        Err(error) => format!("{line}: {error}\n").into_bytes(),
-    };
-    keep(&line.replace(" -", "_").replace(' ', "_"), &said, folder)
+    let mut child =
+        command.args(words).stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?).spawn()?;
+    let deadline = Instant::now() + timeout;
+    while child.try_wait()?.is_none() {
+        if Instant::now() >= deadline {
+            child.kill()?;
+            // A process that waits for a hung file system may outlive the signal.
+            std::thread::Builder::new().spawn(move || child.wait())?;
+            return Err(io::Error::other(format!("killed after {} s; a mount may hang", timeout.as_secs())));
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    Ok(())
 }
 
 /// Writes a file.
@@ -372,6 +397,14 @@ mod tests {
         ] {
             assert_eq!(Period::new(start, end, time, "").unwrap_err().code(), Der::INVAL, "{start} {end} {time}");
         }
+    }
+
+    /// Aim: a command that doesn't end is given up, and its file says so.
+    #[test]
+    fn a_hung_command_is_killed() {
+        let dir = tempfile::tempdir().unwrap();
+        keep_output_within("sleep 3600", dir.path(), Duration::from_millis(50)).unwrap();
+        assert!(fs::read_to_string(dir.path().join("sleep_3600")).unwrap().contains("killed after"));
     }
 
     /// Aim: a folder, and what commands said, are in the archive.
