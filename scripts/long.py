@@ -145,6 +145,15 @@ class Run:
                 time.sleep(0.1)
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
+        self.kill_detached()
+
+    def kill_detached(self) -> None:
+        """Kills what has left the process group, as dfuse does. Without its servers, its mount would block every `df` on the host."""
+        mark = b"NOT_RUN_FILE=" + bytes(self.log.absolute())
+        for environment in Path("/proc").glob("[0-9]*/environ"):
+            with suppress(OSError):
+                if mark in environment.read_bytes().split(b"\0"):
+                    os.kill(int(environment.parent.name), signal.SIGKILL)
 
 
 def git(*arguments: str) -> bytes:

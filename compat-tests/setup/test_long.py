@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+from contextlib import suppress
 from pathlib import Path
 
 TREE = Path(__file__).resolve().parents[2]
@@ -17,7 +18,7 @@ built:
 first second: built
 \t@echo $@$(SEEDS)$(DIVISOR) >>target/done; test ! -e target/break-$@
 hanging:
-\t@sleep 600 & echo $$! >target/new; mv target/new target/sleeper; wait
+\t@setsid sleep 600 & echo $$! >target/new; mv target/new target/sleeper; wait
 absent:
 \t@echo "NOT RUN: absent: it needs root"
 hidden:
@@ -67,7 +68,11 @@ class LongTier(unittest.TestCase):
 
     def assert_sleeper_has_ended(self):
         stat = Path(f"/proc/{(self.top / 'target/sleeper').read_text().strip()}/stat")
-        self.assertTrue(not stat.exists() or ") Z " in stat.read_text())
+        deadline = time.monotonic() + 60
+        with suppress(FileNotFoundError, ProcessLookupError):
+            while ") Z " not in stat.read_text():
+                self.assertLess(time.monotonic(), deadline)
+                time.sleep(0.01)
 
     def test_a_run_goes_on_where_the_last_one_failed(self):
         self.set_up(STEPS)
