@@ -49,6 +49,8 @@ impl PoolService {
                 _ => error,
             })?;
         self.check_exclusive(request.flags)?;
+        // Balancing may have begun meanwhile.
+        self.check_client(version)?;
         let handle = PoolHandle {
             flags: request.flags | if version >= BALANCES_SINCE { PoolHandle::KNOWS_BALANCING } else { 0 },
             user: caller.user.name,
