@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 import cluster
@@ -214,7 +215,7 @@ def verify(site):
     cluster.Site.await_health(site)
 
 
-def play(top):
+def rolling(top):
     began, site = time.monotonic(), Site(top)
     with site:
         upgrade(site)
@@ -225,7 +226,43 @@ def play(top):
     print(f"upgrade: {len(done)} operations, none failed, the longest {longest:.1f} s; {time.monotonic() - began:.0f} s in all")
 
 
+def unequal(top, is_prepared):
+    """Two hosts have fewer targets than the pool. They are excluded before the upgrade, as the page says, or when health names them."""
+    page, small = Page(), [2, 3]
+    with cluster.Site(top) as site:
+        site.shapes = dict.fromkeys(small, cluster.Shape(targets=1, disks=1))
+        with using(OLD):
+            site.boot([site.new_host() for _ in range(4)])
+            run("dmg pool create tank --properties rd_fac:1 --scm-size 64MiB --nvme-size 2GiB")
+            wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
+            wait_for("a container is made", lambda: attempt("daos container create tank files").returncode == 0)
+        assert site.pool()["total_targets"] == 8
+
+        def exclude():
+            for number in small:
+                run(f"dmg pool exclude tank --ranks {site.hosts[number].rank} --target-idx 1 --force")
+            page.follow(["settle"])
+            run("daos container set-prop tank files status:healthy")
+            run("daos container forget-lost tank files")
+
+        if is_prepared:
+            exclude()
+            for host in site.hosts:
+                page.follow(page.steps[1], {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
+        else:
+            for host in site.hosts:
+                restart(host)
+            for number in small:
+                site.await_fault("target", f"rank {site.hosts[number].rank} target 1: it doesn't exist", LIMIT_S)
+            exclude()
+        run("daos container create tank new --type POSIX")
+        assert site.files("put", container="new") == site.files("check", container="new") == {}
+        site.await_rebuild(len(small))
+        site.await_health()
+
+
+DRILLS = {"upgrade": rolling, "unequal_prepared": partial(unequal, is_prepared=True), "unequal": partial(unequal, is_prepared=False)}
 if len(sys.argv) > 1:
-    play(Path(sys.argv[2]))
+    DRILLS[sys.argv[1]](Path(sys.argv[2]))
 else:
-    print("upgrade")
+    print(*DRILLS)

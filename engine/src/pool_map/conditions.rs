@@ -1,6 +1,6 @@
 //! Health conditions of a pool, from what its leader has in memory.
 
-use super::failed_targets::TargetProblem;
+use super::failed_targets::{ABSENT, TargetProblem};
 use super::state::MapService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
@@ -53,8 +53,12 @@ impl MapService {
                 remedy,
             );
         }
-        let remedy =
-            format!("once its device works, `dmg pool reintegrate {pool} --ranks {rank} --target-idx {index}`");
+        let remedy = match text == ABSENT {
+            true => format!("`dmg pool exclude {pool} --ranks {rank} --target-idx {index} --force`"),
+            false => {
+                format!("once its device works, `dmg pool reintegrate {pool} --ranks {rank} --target-idx {index}`")
+            }
+        };
         Kind::Target
             .found(
                 if fails_io { Error } else { Warning },

@@ -5,6 +5,7 @@
 //! | has failed, or is impaired | if some container stays within its redundancy factor without it |
 //! | works badly, or on a device with too many errors | if all containers do |
 //! | went back in time | as a failed one; and if all containers can spare it, it is rebuilt at once |
+//! | doesn't exist | only on an administrator's command: a pool has such targets on many ranks, and its containers may become unclean |
 //!
 //! No exclusion removes data. A store is only replaced on an administrator's `dmg pool reintegrate`.
 
@@ -22,6 +23,9 @@ use std::rc::Rc;
 const PROBLEMS_MAX: usize = 100;
 const ROLLED_BACK: &str = "its store went back in time (an old image, or a lost cache). Put the newest one in its place, or accept \
     the loss with `dmg pool reintegrate`";
+/// Release 0.3 gave every rank of a new pool the same number of targets, also a rank that has fewer.
+pub(super) const ABSENT: &str = "it doesn't exist: the pool has more targets on this rank than the engine. I/O to it fails, and \
+    rebuilds wait for it, until `dmg pool exclude --force` has taken out all such targets";
 
 /// A problem as administrators see it.
 pub struct TargetProblem {
@@ -82,9 +86,9 @@ impl MapService {
         let ids: Vec<u32> =
             self.db.state.borrow().map.iter().flat_map(|map| map.targets_of(rank)).map(|it| it.id).collect();
         let mut verdicts = vec![Verdict::Serve; shards.len()];
-        // Release 0.3 gave every rank of a new pool the same number of targets, also a rank that has fewer.
+        let existing = &ids[..shards.len().min(ids.len())];
         if shards.len() < ids.len() {
-            let problem = Some(format!("it doesn't exist: the engine has only {} of the pool's targets", shards.len()));
+            let problem = Some(ABSENT.to_owned());
             shards.resize(ids.len(), ShardReport { condition: Condition::Failed, watermark: None, problem });
         }
         let note = || ids.iter().zip(&shards).try_for_each(|(id, report)| self.note_report(*id, report));
@@ -97,9 +101,9 @@ impl MapService {
             if shards.iter().any(|report| report.condition == Condition::Unverified) {
                 self.save_watermarks();
             }
-            if !self.with_problem(&ids, Problem::is_failure).is_empty() && cluster.may_exclude() {
-                self.exclude_failed(cluster, &ids).await?;
-                self.rebuild_rolled_back(cluster, &ids).await?;
+            if !self.with_problem(existing, Problem::is_failure).is_empty() && cluster.may_exclude() {
+                self.exclude_failed(cluster, existing).await?;
+                self.rebuild_rolled_back(cluster, existing).await?;
             }
             let is_failing = shards.iter().any(|report| report.condition == Condition::Failing);
             let allowed = if is_failing { Some(cluster.node.self_heal().await) } else { None };
@@ -245,6 +249,7 @@ impl MapService {
             let target = map.target(*id).ok().filter(|target| cluster.check_up(target.rank).is_ok())?;
             let fails_io = problem.is_failure() && target.state.takes_part();
             let advice = match problem.condition {
+                _ if problem.text == ABSENT => fails_io.then_some("")?,
                 Condition::Failing => {
                     ". It stays in use while it may have the last copy of something; `dmg pool drain` empties it"
                 }

@@ -56,7 +56,10 @@ impl RankPools {
                 let exchange = exchanges.entry(pool).or_default();
                 let mut last = exchange.borrow_mut();
                 let is_recent = last.repeat_until.is_some_and(|until| self.node.runtime.now() < until);
-                if !last.is_running && (is_recent || reports != last.reports || !reports.iter().all(is_well)) {
+                // Problems are repeated, so that a new leader learns of them.
+                let has_problem =
+                    !reports.iter().all(is_well) || self.absent_targets(pool).iter().any(|it| it.state.takes_part());
+                if !last.is_running && (is_recent || reports != last.reports || has_problem) {
                     last.is_running = true;
                     self.node.runtime.spawn(self.clone().exchange(pool, reports, exchange.clone())).detach();
                 }

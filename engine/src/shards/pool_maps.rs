@@ -1,6 +1,7 @@
 //! Cache of pool maps, and their distribution to this engine's targets.
 
 use crate::shards::state::RankPools;
+use daos_common::pool_map::Target;
 use daos_common::{Der, Result};
 use daos_datapath::background::watermark;
 use daos_datapath::dispatch::supervision;
@@ -55,6 +56,13 @@ impl RankPools {
         Ok(known.clone())
     }
 
+    /// The targets that a pool's map has on this rank and the engine lacks. Only release 0.3 made such maps.
+    pub(super) fn absent_targets(&self, pool: Uuid) -> Vec<Target> {
+        let (maps, count) = (self.maps.borrow(), self.node.targets.borrow().len());
+        let own = maps.get(&pool).map(|known| known.map.targets_of(self.node.rank()));
+        own.into_iter().flatten().skip(count).cloned().collect()
+    }
+
     /// During a check the stores are not compared with their watermarks, so none may be a source or get a new stamp.
     fn check_verified(&self) -> Result<()> {
         match self.node.keeps_clients_out() {
@@ -107,7 +115,8 @@ impl RankPools {
                 Ok((supervision::report(&target, &shard).condition != Condition::Serving).then_some(target.index))
             }
         });
-        let unready = learned.await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
+        let mut unready: Vec<u32> = learned.await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
+        unready.extend(self.absent_targets(pool).iter().map(|it| it.index));
         Ok(MapPushReply { unready, unreachable: self.cluster.report_links() })
     }
 }

@@ -167,9 +167,9 @@ fn the_last_shards_are_kept_after_a_rebuild_without_spares() {
     lose_device_after_rank(3, "EC_2P1G1", 3);
 }
 
-/// Aim: a target of the map that its engine doesn't have is excluded, as release 0.3 made them on unequal hosts.
+/// Aim: a target of the map that its engine doesn't have, as release 0.3 made them, is named and left to the administrator.
 #[test]
-fn a_target_that_does_not_exist_is_excluded() {
+fn a_target_that_does_not_exist_is_named() {
     Scene::play_in(world, 1, "RP_2G1", async |scene @ Scene { world, .. }| {
         let before = pool_after(scene, 60).await;
         let (leader, rank) = (before.svc_ldr, (before.svc_ldr + 1) % 3);
@@ -179,7 +179,7 @@ fn a_target_that_does_not_exist_is_excluded() {
         let reply: ShardReportReply = cluster.call_rank(Rank(leader), Opcode::PoolShardReport, &request).await.unwrap();
         assert_eq!(reply.verdicts.len(), 1);
         let pool = pool_after(scene, 0).await;
-        assert!(pool.disabled_targets == 1 && format!("{:?}", pool.problems).contains("doesn't exist"), "{pool:?}");
+        assert!(pool.disabled_targets == 0 && format!("{:?}", pool.problems).contains("doesn't exist"), "{pool:?}");
     });
 }
 
