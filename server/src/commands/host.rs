@@ -262,6 +262,21 @@ mod tests {
         }
     }
 
+    /// Aim: a host without a network is told so, not sent to options that can't help.
+    #[test]
+    fn a_host_with_only_loopback() {
+        let interface =
+            Interface { provider: "ofi+tcp".into(), device: "lo".into(), numa_node: 0, priority: 0, class: 772 };
+        let hardware = Hardware { interfaces: vec![interface], nodes: 1, cores_per_node: 8, ..Hardware::default() };
+        let Command::Config(ConfigCommand::Generate { wanted, .. }) =
+            Cli::try_parse_from(["daos_server", "config", "generate"]).unwrap().command
+        else {
+            panic!("config generate expected")
+        };
+        let error = generate::generate(&wanted, &hardware, true).unwrap_err();
+        assert!(error.message().contains("no Ethernet or InfiniBand interface"), "{error}");
+    }
+
     /// Aim: a scan refuses a broken configuration that it was given, unless it is to ignore it.
     #[test]
     fn a_scan_reads_its_configuration() {

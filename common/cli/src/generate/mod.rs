@@ -211,6 +211,13 @@ fn choose_interfaces(
     nodes: &[u32],
     count: usize,
 ) -> Result<(String, Vec<Interface>)> {
+    let is_network = |it: &Interface| NetClass::value_variants().iter().any(|class| it.class == *class as u32);
+    if !hardware.interfaces.iter().any(is_network) {
+        return Err(Der::NONEXIST.err(
+            "the host has no Ethernet or InfiniBand interface with an address, and other hosts can't reach its loopback: \
+             bring one up, or run `daos_server dev` for a system on this host alone",
+        ));
+    }
     let has_infiniband = hardware.interfaces.iter().any(|it| it.class == NetClass::Infiniband as u32);
     let class = wanted.net_class.unwrap_or(if has_infiniband { NetClass::Infiniband } else { NetClass::Ethernet });
     let mut best: BTreeMap<&str, BTreeMap<u32, &Interface>> = BTreeMap::new();
@@ -248,7 +255,7 @@ fn choose_interfaces(
         Der::NONEXIST.err(format!(
             "{count} NUMA nodes with storage and a network interface of class {class} are wanted; there are {}; \
              --net-class and --net-provider choose others, --num-engines fewer engines, or so many that they share interfaces",
-            if there.is_empty() { "none".into() } else { there.join(", ") }
+            there.join(", ")
         ))
     })
 }
