@@ -259,6 +259,7 @@ def unequal(top, is_prepared):
         assert site.files("put", container="new") == site.files("check", container="new") == {}
         site.await_rebuild(len(small))
         site.await_health()
+        wait_for("no reintegration is asked for", lambda: "don't have these targets" in attempt("dmg system health").stdout)
 
 
 DRILLS = {"upgrade": rolling, "unequal_prepared": partial(unequal, is_prepared=True), "unequal": partial(unequal, is_prepared=False)}

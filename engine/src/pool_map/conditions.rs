@@ -98,7 +98,11 @@ impl MapService {
         // Ranks that are down have conditions of their own.
         let could_serve = out().any(|it| it.wanted == Wanted::In && cluster.check_up(it.rank).is_ok());
         let detail = format!("{} of {} targets are excluded, on ranks {ranks}", out().count(), map.targets.len());
-        let remedy = format!("`dmg pool reintegrate {pool} --ranks {ranks}`");
+        let exists = |it: &&Target| self.shards().problems.get(&it.id).is_none_or(|problem| problem.text != ABSENT);
+        let remedy = match ranks_of(out().filter(exists)) {
+            Some(ranks) => format!("`dmg pool reintegrate {pool} --ranks {ranks}`"),
+            None => "none is needed: the engines don't have these targets".to_owned(),
+        };
         Some(Kind::TargetsOut.found(
             if could_serve { Warning } else { Notice },
             &format!("pool {pool}"),
