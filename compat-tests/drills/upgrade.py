@@ -259,7 +259,21 @@ def unequal(top, is_prepared):
         assert site.files("put", container="new") == site.files("check", container="new") == {}
         site.await_rebuild(len(small))
         site.await_health()
+
+        # Neither a reintegration of their ranks nor a restart brings the targets back, or makes the health ask for them.
+        for number in small:
+            run(f"dmg pool reintegrate tank --ranks {site.hosts[number].rank}")
+        for host in site.hosts:
+            page.follow(page.steps[1], {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
+        site.await_rebuild(len(small))
+        site.await_health()
         wait_for("no reintegration is asked for", lambda: "don't have these targets" in attempt("dmg system health").stdout)
+
+        run("dmg pool upgrade tank --balance --wait")
+        assert site.files("check", container="new") == {}
+        with using(OLD):
+            refused = attempt("daos pool query tank")
+        assert refused.returncode == 1 and "upgrade the client" in refused.stdout + refused.stderr, refused
 
 
 DRILLS = {"upgrade": rolling, "unequal_prepared": partial(unequal, is_prepared=True), "unequal": partial(unequal, is_prepared=False)}

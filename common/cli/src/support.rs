@@ -299,7 +299,7 @@ pub fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes what a command says into a file of its name; of one that isn't installed or doesn't end, that.
+/// Writes a command's output to a file named after it. If it isn't installed or times out, the file says so.
 ///
 /// # Errors
 /// What the file system says.

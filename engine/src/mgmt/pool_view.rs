@@ -96,7 +96,9 @@ fn in_memory(pool: &PoolService, bytes: u64) -> Result<u64> {
     Ok(ratio.map_or(bytes, |ratio| (bytes as f64 * f64::from(ratio)) as u64))
 }
 
-fn problem(TargetProblem { rank, index, text, fails_io, stalls_rebuild }: TargetProblem) -> mgmt::PoolTargetProblem {
+fn problem(
+    TargetProblem { rank, index, text, fails_io, stalls_rebuild, .. }: TargetProblem,
+) -> mgmt::PoolTargetProblem {
     mgmt::PoolTargetProblem { rank: rank.0, target: index, text, fails_io, stalls_rebuild }
 }
 

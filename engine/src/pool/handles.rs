@@ -49,7 +49,7 @@ impl PoolService {
                 _ => error,
             })?;
         self.check_exclusive(request.flags)?;
-        // Balancing may have begun meanwhile.
+        // Balancing may have begun while the credential was validated.
         self.check_client(version)?;
         let handle = PoolHandle {
             flags: request.flags | if version >= BALANCES_SINCE { PoolHandle::KNOWS_BALANCING } else { 0 },

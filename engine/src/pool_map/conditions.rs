@@ -1,6 +1,6 @@
 //! Health conditions of a pool, from what its leader has in memory.
 
-use super::failed_targets::{ABSENT, TargetProblem};
+use super::failed_targets::TargetProblem;
 use super::state::MapService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
@@ -42,7 +42,8 @@ impl MapService {
         found
     }
 
-    fn of_problem(&self, TargetProblem { rank, index, text, fails_io, stalls_rebuild }: TargetProblem) -> Condition {
+    fn of_problem(&self, problem: TargetProblem) -> Condition {
+        let TargetProblem { rank, index, text, fails_io, stalls_rebuild, is_nonexistent } = problem;
         let pool = self.db.pool;
         if stalls_rebuild {
             let remedy = format!("`dmg pool query {pool}` has the cause and remedy of each target");
@@ -53,7 +54,7 @@ impl MapService {
                 remedy,
             );
         }
-        let remedy = match text == ABSENT {
+        let remedy = match is_nonexistent {
             true => format!("`dmg pool exclude {pool} --ranks {rank} --target-idx {index} --force`"),
             false => {
                 format!("once its device works, `dmg pool reintegrate {pool} --ranks {rank} --target-idx {index}`")
@@ -95,10 +96,10 @@ impl MapService {
         let (pool, retired) = (self.db.pool, self.db.retired());
         let out = || map.targets.iter().filter(|it| it.state.failed() && !retired.has(it));
         let ranks = ranks_of(out())?;
+        let exists = |it: &&Target| self.shards().problems.get(&it.id).is_none_or(|problem| !problem.is_nonexistent);
         // Ranks that are down have conditions of their own.
-        let could_serve = out().any(|it| it.wanted == Wanted::In && cluster.check_up(it.rank).is_ok());
+        let could_serve = out().filter(exists).any(|it| it.wanted == Wanted::In && cluster.check_up(it.rank).is_ok());
         let detail = format!("{} of {} targets are excluded, on ranks {ranks}", out().count(), map.targets.len());
-        let exists = |it: &&Target| self.shards().problems.get(&it.id).is_none_or(|problem| problem.text != ABSENT);
         let remedy = match ranks_of(out().filter(exists)) {
             Some(ranks) => format!("`dmg pool reintegrate {pool} --ranks {ranks}`"),
             None => "none is needed: the engines don't have these targets".to_owned(),

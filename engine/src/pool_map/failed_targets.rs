@@ -5,7 +5,7 @@
 //! | has failed, or is impaired | if some container stays within its redundancy factor without it |
 //! | works badly, or on a device with too many errors | if all containers do |
 //! | went back in time | as a failed one; and if all containers can spare it, it is rebuilt at once |
-//! | doesn't exist | only on an administrator's command: a pool has such targets on many ranks, and its containers may become unclean |
+//! | doesn't exist | only on an administrator's command, because containers may become unclean |
 //!
 //! No exclusion removes data. A store is only replaced on an administrator's `dmg pool reintegrate`.
 
@@ -24,7 +24,7 @@ const PROBLEMS_MAX: usize = 100;
 const ROLLED_BACK: &str = "its store went back in time (an old image, or a lost cache). Put the newest one in its place, or accept \
     the loss with `dmg pool reintegrate`";
 /// Release 0.3 gave every rank of a new pool the same number of targets, also a rank that has fewer.
-pub(super) const ABSENT: &str = "it doesn't exist: the pool has more targets on this rank than the engine. I/O to it fails, and \
+const NONEXISTENT: &str = "it doesn't exist: the pool has more targets on this rank than the engine. I/O to it fails, and \
     rebuilds wait for it, until `dmg pool exclude --force` has taken out all such targets";
 
 /// A problem as administrators see it.
@@ -39,6 +39,8 @@ pub struct TargetProblem {
     pub fails_io: bool,
     /// The target serves, and this is the obstacle of its rebuild.
     pub stalls_rebuild: bool,
+    /// The engine has no such target.
+    pub is_nonexistent: bool,
 }
 
 /// What containers survive.
@@ -81,15 +83,15 @@ impl MapService {
         cluster: &Rc<Cluster>,
         request: ShardReportRequest,
     ) -> Result<ShardReportReply> {
-        let ShardReportRequest { rank, mut shards, .. } = request;
+        let ShardReportRequest { rank, shards, .. } = request;
         // None for a rank that is about to be added.
         let ids: Vec<u32> =
             self.db.state.borrow().map.iter().flat_map(|map| map.targets_of(rank)).map(|it| it.id).collect();
         let mut verdicts = vec![Verdict::Serve; shards.len()];
-        let existing = &ids[..shards.len().min(ids.len())];
-        if shards.len() < ids.len() {
-            let problem = Some(ABSENT.to_owned());
-            shards.resize(ids.len(), ShardReport { condition: Condition::Failed, watermark: None, problem });
+        let (existing, nonexistent) = ids.split_at(shards.len().min(ids.len()));
+        for id in nonexistent {
+            let problem = Problem { condition: Condition::Failed, text: NONEXISTENT.to_owned(), is_nonexistent: true };
+            self.shards().problems.insert(*id, problem);
         }
         let note = || ids.iter().zip(&shards).try_for_each(|(id, report)| self.note_report(*id, report));
         if shards.iter().all(|report| report.condition == Condition::Serving) {
@@ -129,7 +131,9 @@ impl MapService {
             None => {}
         }
         match text {
-            Some(text) => self.shards().problems.insert(id, Problem { condition: report.condition, text }),
+            Some(text) => {
+                self.shards().problems.insert(id, Problem { condition: report.condition, text, is_nonexistent: false })
+            }
             None => self.shards().problems.remove(&id),
         };
         Ok(())
@@ -248,8 +252,12 @@ impl MapService {
         let describe = |(id, problem): (&u32, &Problem)| {
             let target = map.target(*id).ok().filter(|target| cluster.check_up(target.rank).is_ok())?;
             let fails_io = problem.is_failure() && target.state.takes_part();
+            // Once it is excluded, nothing is left to repair.
+            if problem.is_nonexistent && !fails_io {
+                return None;
+            }
             let advice = match problem.condition {
-                _ if problem.text == ABSENT => fails_io.then_some("")?,
+                _ if problem.is_nonexistent => "",
                 Condition::Failing => {
                     ". It stays in use while it may have the last copy of something; `dmg pool drain` empties it"
                 }
@@ -265,6 +273,7 @@ impl MapService {
                 text: format!("{}{advice}", problem.text),
                 fails_io,
                 stalls_rebuild: problem.condition == Condition::Serving,
+                is_nonexistent: problem.is_nonexistent,
             })
         };
         let mut all: Vec<_> = self.shards().problems.iter().filter_map(describe).collect();

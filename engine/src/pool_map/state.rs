@@ -62,6 +62,8 @@ pub(crate) struct ReportedShards {
 pub(super) struct Problem {
     pub(super) condition: Condition,
     pub(super) text: String,
+    /// The pool map has the target, and its engine doesn't.
+    pub(super) is_nonexistent: bool,
 }
 
 impl Problem {

@@ -57,8 +57,7 @@ impl RankPools {
                 let mut last = exchange.borrow_mut();
                 let is_recent = last.repeat_until.is_some_and(|until| self.node.runtime.now() < until);
                 // Problems are repeated, so that a new leader learns of them.
-                let has_problem =
-                    !reports.iter().all(is_well) || self.absent_targets(pool).iter().any(|it| it.state.takes_part());
+                let has_problem = !reports.iter().all(is_well) || !self.nonexistent_targets(pool).is_empty();
                 if !last.is_running && (is_recent || reports != last.reports || has_problem) {
                     last.is_running = true;
                     self.node.runtime.spawn(self.clone().exchange(pool, reports, exchange.clone())).detach();

@@ -1,7 +1,6 @@
 //! Cache of pool maps, and their distribution to this engine's targets.
 
 use crate::shards::state::RankPools;
-use daos_common::pool_map::Target;
 use daos_common::{Der, Result};
 use daos_datapath::background::watermark;
 use daos_datapath::dispatch::supervision;
@@ -56,11 +55,11 @@ impl RankPools {
         Ok(known.clone())
     }
 
-    /// The targets that a pool's map has on this rank and the engine lacks. Only release 0.3 made such maps.
-    pub(super) fn absent_targets(&self, pool: Uuid) -> Vec<Target> {
+    /// Indices of the targets that a pool's map has on this rank and the engine lacks. Only release 0.3 made such maps.
+    pub(super) fn nonexistent_targets(&self, pool: Uuid) -> Vec<u32> {
         let (maps, count) = (self.maps.borrow(), self.node.targets.borrow().len());
         let own = maps.get(&pool).map(|known| known.map.targets_of(self.node.rank()));
-        own.into_iter().flatten().skip(count).cloned().collect()
+        own.into_iter().flatten().skip(count).map(|it| it.index).collect()
     }
 
     /// During a check the stores are not compared with their watermarks, so none may be a source or get a new stamp.
@@ -116,7 +115,7 @@ impl RankPools {
             }
         });
         let mut unready: Vec<u32> = learned.await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
-        unready.extend(self.absent_targets(pool).iter().map(|it| it.index));
+        unready.extend(self.nonexistent_targets(pool));
         Ok(MapPushReply { unready, unreachable: self.cluster.report_links() })
     }
 }
