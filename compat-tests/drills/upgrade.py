@@ -242,11 +242,10 @@ def unequal(top, is_prepared):
             for number in small:
                 run(f"dmg pool exclude tank --ranks {site.hosts[number].rank} --target-idx 1 --force")
             page.follow(["settle"])
-            run("daos container set-prop tank files status:healthy")
-            run("daos container forget-lost tank files")
 
         if is_prepared:
-            exclude()
+            with using(OLD):
+                exclude()
             for host in site.hosts:
                 page.follow(page.steps[1], {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
         else:
@@ -255,14 +254,22 @@ def unequal(top, is_prepared):
             for number in small:
                 site.await_fault("target", f"rank {site.hosts[number].rank} target 1: it doesn't exist", LIMIT_S)
             exclude()
+        run("daos container set-prop tank files status:healthy")
+        run("daos container forget-lost tank files")
         run("daos container create tank new --type POSIX")
         assert site.files("put", container="new") == site.files("check", container="new") == {}
         site.await_rebuild(len(small))
         site.await_health()
 
-        # Neither a reintegration of their ranks nor a restart brings the targets back, or makes the health ask for them.
-        for number in small:
-            run(f"dmg pool reintegrate tank --ranks {site.hosts[number].rank}")
+        rank = site.hosts[small[0]].rank
+        run(f"dmg pool exclude tank --ranks {rank}")
+        site.await_rebuild(len(small) + 1)
+        refused = attempt(f"dmg pool reintegrate tank --ranks {rank}")
+        assert refused.returncode == 1 and "`--target-idx 0`" in refused.stderr, refused
+        run(f"dmg pool reintegrate tank --ranks {rank} --target-idx 0")
+        page.follow(["settle"])
+
+        # The pool gets a new leader, which has to learn that the targets don't exist.
         for host in site.hosts:
             page.follow(page.steps[1], {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
         site.await_rebuild(len(small))

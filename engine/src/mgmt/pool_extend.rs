@@ -89,9 +89,10 @@ pub async fn reintegrate(
     if (targets as usize) < in_map
         && (request.target_idx.is_empty() || request.target_idx.iter().any(|index| *index >= targets))
     {
+        let existing = (0..targets).map(|index| index.to_string()).collect::<Vec<_>>().join(",");
         return Err(Der::INVAL.err(format!(
-            "rank {rank} has {targets} targets, but {in_map} in this pool; \
-             set `targets: {in_map}`, or add the host as a new rank"
+            "rank {rank} has {targets} targets, but {in_map} in this pool; name those that it has with `--target-idx {existing}`. \
+             If its storage is new, you can also set `targets: {in_map}`, or add the host as a new rank"
         )));
     }
     // If the pool has grown, the rank goes by the blobs that it has, and grows afterwards.

@@ -55,7 +55,7 @@ impl RankPools {
         Ok(known.clone())
     }
 
-    /// Indices of the targets that a pool's map has on this rank and the engine lacks. Only release 0.3 made such maps.
+    /// Indices of the targets that a pool's map has on this rank and the engine lacks.
     pub(super) fn nonexistent_targets(&self, pool: Uuid) -> Vec<u32> {
         let (maps, count) = (self.maps.borrow(), self.node.targets.borrow().len());
         let own = maps.get(&pool).map(|known| known.map.targets_of(self.node.rank()));
