@@ -26,7 +26,7 @@ mmdebstrap --quiet --variant=minbase --include="systemd-sysv,curl,$(echo "$neede
 
 # Before the end comes: Prometheus's makers find nothing wrong with our metrics but names that upstream has given.
 metrics_are_sound() {
-    local port upstreams='^(engine_(events_dead_ranks|io_latency|nvme_commands|pool_(ops|xferred|vos_space)|startup)|client_pool_(ops|xferred))'
+    local port upstreams='^(engine_(events_dead_ranks|io_latency|nvme_commands|pool_(ops|xferred|vos_space|vos_aggregation)|startup)|client_pool_(ops|xferred))'
     for port in 9191 9192; do
         curl -sSf "http://localhost:$port/metrics" > /tmp/metrics
         grep -q -E '^(engine|client)_pool_xferred' /tmp/metrics
