@@ -1,13 +1,14 @@
 //! Files that programs on several mounts use at once: pages, appends and permissions, and the end of a mount that is in use.
 
 use crate::dfuse::{Mount, there_is_fuse, there_is_multi_user_fuse, wait_until};
-use crate::harness::{System, compile, text, tree};
+use crate::harness::{Stopped, System, compile, text, tree};
 use crate::mount_leases::QUIET;
 use crate::snap_directory::succeeds;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
+use std::time::Duration;
 
 const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
 
@@ -297,6 +298,33 @@ fn two_mounts_extend_a_file() {
         &system,
         &format!("python3 '{}' 3 here there", tree().join("compat-tests/tests/growing_file.py").display()),
     );
+}
+
+/// Aim: the last byte of a size that `stat` tells can be read from the pages, also if the engine hangs in the middle of a long write.
+#[test]
+fn stat_during_a_stalled_write() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let mount = Mount::new(&system, "here", &[]);
+    let mut file = File::create(mount.path("file")).expect("a file");
+    file.write_all(&[1; 4096]).expect("written");
+    let reader = File::open(mount.path("file")).expect("opened");
+    let sink = File::create("/dev/null").expect("opened");
+    let stored = Mount::new(&system, "there", &["--disable-caching"]);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| file.write_all(&vec![1; 64 << 20]).expect("written"));
+        let checker = scope.spawn(move || {
+            while !writer.is_finished() {
+                let mut last = reader.metadata().expect("stat").len() - 1;
+                assert_eq!(rustix::fs::sendfile(&sink, &reader, Some(&mut last), 1), Ok(1), "byte {last}");
+            }
+        });
+        while fs::metadata(stored.path("file")).expect("stat").len() == 4096 && !checker.is_finished() {}
+        let _stopped = Stopped::new(system.engines()[0]);
+        std::thread::sleep(Duration::from_secs(3));
+    });
 }
 
 /// Aim: with timed caching, the next holder of a lock file sees its removal, and `chmod` of a name that is replaced all the time succeeds.

@@ -4,6 +4,7 @@
 //! the size waits for that: it may map the new bytes, or read what another client has written before them.
 
 use crate::base::convert::TRANSFER_MAX;
+use crate::base::signals;
 use crate::base::sync::locked;
 use crate::base::system_call::{WriteCall, line_of};
 use crate::base::wake::{POLL_TIME, Progress, Wake};
@@ -11,8 +12,10 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-/// How long the call may go on after its first answer.
+/// How long the call may go on without a request.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// Between two looks at a call that takes longer than that.
+const SLOW_POLL_TIME: Duration = Duration::from_millis(20);
 /// What a `writev` is taken to write. Reading its vector could fault a page in that the request has locked.
 const VECTOR_BYTES: u64 = 16 << 20;
 const PAGE_BYTES: u64 = 4096;
@@ -37,20 +40,47 @@ struct Write {
     /// It ends the call of the one before.
     is_rest: bool,
     answered: OnceLock<Instant>,
+    further: Mutex<FurtherRequests>,
+}
+
+#[derive(Default)]
+struct FurtherRequests {
+    unanswered: u32,
+    last_answer: Option<Instant>,
 }
 
 /// One of them. It is dropped after its answer.
 pub struct Extension(Arc<Write>);
 
+/// A further request of its call. It is dropped after its answer, which may wait for the engines for any time.
+pub struct FurtherRequest(Arc<Write>);
+
+impl Write {
+    fn has_timed_out(&self) -> bool {
+        let further = locked(&self.further);
+        let last_answer = further.last_answer.or(self.answered.get().copied());
+        further.unanswered == 0 && last_answer.is_some_and(|at| at.elapsed() >= TIMEOUT)
+    }
+
+    fn may_go_on(&self, thread: u32) -> bool {
+        self.thread == thread && self.call.is_some() && !self.has_timed_out()
+    }
+}
+
 impl Extensions {
+    /// Notes a request that has just come.
+    pub fn note_request(&self, thread: u32) -> Option<FurtherRequest> {
+        let write = locked(&self.0).clone().filter(|last| last.may_go_on(thread))?;
+        locked(&write.further).unanswered += 1;
+        Some(FurtherRequest(write))
+    }
+
     /// Notes a request that is about to be answered. The kernel splits a call behind a partial first page, and into whole transfers.
     pub fn begin(&self, thread: u32, bytes: Range<u64>, start: Start) -> Option<Extension> {
         let begins_page = bytes.start.is_multiple_of(PAGE_BYTES);
         let is_whole = bytes.end - bytes.start > u64::from(TRANSFER_MAX) / 2;
-        let goes_on = |last: &Arc<Write>| {
-            last.thread == thread && last.call.is_some() && last.answered.get().is_none_or(|at| at.elapsed() < TIMEOUT)
-        };
-        let first = locked(&self.0).clone().filter(|last| start == Start::Within && begins_page && goes_on(last));
+        let first =
+            locked(&self.0).clone().filter(|last| start == Start::Within && begins_page && last.may_go_on(thread));
         let is_rest = first.is_some();
         if is_whole && first.is_some_and(|first| bytes.end < first.call_end) {
             return None;
@@ -58,24 +88,25 @@ impl Extensions {
         let may_be_split = !is_rest && (is_whole || (!begins_page && bytes.end.is_multiple_of(PAGE_BYTES)));
         let call_end = bytes.start.saturating_add(may_be_split.then(|| call_bytes(thread)).flatten().unwrap_or(0));
         let call = (bytes.end < call_end).then(|| line_of(thread)).flatten();
-        let write = Arc::new(Write { thread, call, call_end, is_rest, answered: OnceLock::new() });
+        let write =
+            Arc::new(Write { thread, call, call_end, is_rest, answered: OnceLock::new(), further: Mutex::default() });
         *locked(&self.0) = Some(write.clone());
         Some(Extension(write))
     }
 
     /// Has a thread wait until the kernel has the size of the last one.
     pub fn wait(&self, caller: u32) {
-        self.wait_if(|write| write.thread != caller);
-        self.wait_if(|write| write.thread != caller && write.is_rest);
+        self.wait_if(caller, |_| true);
+        self.wait_if(caller, |write| write.is_rest);
     }
 
-    fn wait_if(&self, is_wanted: impl Fn(&Arc<Write>) -> bool) {
-        let Some(write) = locked(&self.0).clone().filter(is_wanted) else { return };
+    fn wait_if(&self, caller: u32, is_wanted: impl Fn(&Write) -> bool) {
+        let Some(write) = locked(&self.0).clone().filter(|it| it.thread != caller && is_wanted(it)) else { return };
         let is_it = |last: &Arc<Write>| Arc::ptr_eq(last, &write);
         let answered = write.answered.wait();
         let watch = if write.call.is_some() { Wake::within_call } else { Wake::new };
         let mut wake = watch(write.thread, *answered);
-        while answered.elapsed() < TIMEOUT && locked(&self.0).as_ref().is_some_and(is_it) {
+        while !write.has_timed_out() && locked(&self.0).as_ref().is_some_and(is_it) {
             let is_over = match wake.progress() {
                 Progress::Waking => false,
                 Progress::Asleep => {
@@ -86,7 +117,11 @@ impl Extensions {
             if is_over {
                 break;
             }
-            std::thread::sleep(POLL_TIME);
+            let is_slow = answered.elapsed() >= TIMEOUT;
+            if is_slow && signals::is_killed(caller) {
+                return;
+            }
+            std::thread::sleep(if is_slow { SLOW_POLL_TIME } else { POLL_TIME });
         }
         locked(&self.0).take_if(|last| is_it(last));
     }
@@ -95,6 +130,14 @@ impl Extensions {
 impl Drop for Extension {
     fn drop(&mut self) {
         self.0.answered.get_or_init(Instant::now);
+    }
+}
+
+impl Drop for FurtherRequest {
+    fn drop(&mut self) {
+        let mut further = locked(&self.0.further);
+        further.unanswered -= 1;
+        further.last_answer = Some(Instant::now());
     }
 }
 

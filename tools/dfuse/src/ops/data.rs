@@ -12,7 +12,7 @@ use crate::cache::kernel::{Kernel, in_thread, in_thread_or_here};
 use crate::cache::overtaken;
 use crate::cache::readahead::{Block, Version};
 use crate::file::appends::{Action, Piece};
-use crate::file::extension::Start;
+use crate::file::extension::{FurtherRequest, Start};
 use crate::file::page_writes::{PageRead, PageWrite};
 use crate::file::pages::Path;
 use crate::file::short_reads::{Ending, ShortRead};
@@ -53,6 +53,9 @@ pub struct Io {
     pub page_read: Option<PageRead>,
     /// The most that the kernel's size could be when a write began.
     pub size_before: u64,
+    /// Of a write whose call has begun to extend the file.
+    #[expect(dead_code, reason = "it acts when it is dropped")]
+    pub further: Option<FurtherRequest>,
 }
 
 /// What reads and writes are answered from.
@@ -67,7 +70,18 @@ impl Io {
     /// Of a request that has just come.
     pub fn new(handle: Arc<Handle>, number: u64, thread: u32, offset: u64, path: Path) -> Io {
         let arrived = Instant::now();
-        Io { handle, number, thread, arrived, offset, path, page_write: None, page_read: None, size_before: u64::MAX }
+        Io {
+            handle,
+            number,
+            thread,
+            arrived,
+            offset,
+            path,
+            page_write: None,
+            page_read: None,
+            size_before: u64::MAX,
+            further: None,
+        }
     }
 
     fn begin_write(&mut self) {

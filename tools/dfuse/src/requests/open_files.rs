@@ -96,7 +96,8 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
     let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
     // Appends, gathered writes and the check for a removal can't wait in an event queue.
     let may_block = may_append || own.write_back.is_enabled() || removed::is_check_due(&handle.inode.node);
-    let io = Io { page_write, ..io };
+    let further = writer.and_then(|thread| handle.inode.extensions.note_request(thread));
+    let io = Io { page_write, further, ..io };
     let write = move |own: &Answers, data: &[u8]| {
         if own.write_back.is_enabled() && io.handle.inode.known().has_lockers {
             io.handle.inode.volume.commit_deferred();
