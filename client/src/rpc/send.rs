@@ -132,7 +132,8 @@ impl Context {
             let uri = self.system().service_uri(rank)?;
             return self.learn_peer(rank, 0, &uri);
         }
-        let info = match self.system().known_rank(rank) {
+        // A rank that had fewer targets may have been restarted with more.
+        let info = match self.system().known_rank(rank).filter(|info| (context as usize) < info.context_uris.len()) {
             Some(info) => info,
             None => {
                 let info = self.ask_rank(rank, timeout, asked).await?;

@@ -52,7 +52,7 @@ impl Peers {
     ) -> Result<Reply> {
         for last in [false, true] {
             let peer = match self.known_peer(to) {
-                Some(known) => known?,
+                Some(known) => known,
                 None => self.peer_within(to, timeout).await?,
             };
             let payload = [payload];
@@ -121,8 +121,9 @@ impl Peers {
             .is_some_and(|peer| peer.protocol() >= version)
     }
 
-    fn known_peer(&self, to: TxTarget) -> Option<Result<Peer>> {
-        self.contexts.borrow().get(&to.rank).map(|contexts| of_target(contexts, to))
+    /// `None` also if the rank had fewer targets when it was last asked: it may have been restarted with more.
+    fn known_peer(&self, to: TxTarget) -> Option<Peer> {
+        of_target(self.contexts.borrow().get(&to.rank)?, to).ok()
     }
 
     async fn peer_of(&self, to: TxTarget) -> Result<Peer> {
