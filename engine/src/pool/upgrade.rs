@@ -92,7 +92,10 @@ impl PoolService {
     /// # Errors
     /// `NOTSUPPORTED`.
     pub(crate) fn check_client(&self, version: u16) -> Result<()> {
-        if version < BALANCES_SINCE && self.db.map().balancing != Balancing::Off {
+        // Balancing that has given way to a rebuild is off in the map, and will go on.
+        if version < BALANCES_SINCE
+            && (self.db.map().balancing != Balancing::Off || self.db.extra::<BalancingOrdered>()?.is_some())
+        {
             return Err(Der::NOTSUPPORTED
                 .err("the pool has global_version 6, whose placement this client doesn't know; upgrade the client"));
         }
