@@ -49,7 +49,7 @@ impl Service {
         if !self.is_adoptable(pool) {
             return Ok(None);
         }
-        let targets = self.node.targets.borrow().len() as u32;
+        let targets = self.stored_targets(pool)?.max(self.node.targets.borrow().len() as u32);
         let share_bytes = order.data_bytes / u64::from(targets) / daos_blob::BLOCK * daos_blob::BLOCK;
         let blob_bytes = if share_bytes > 0 { share_bytes } else { self.smallest_blob(pool, Kind::Data).unwrap_or(0) };
         let record = PoolRecord::new(targets, blob_bytes, order.replicas.into_iter().map(Rank).collect());

@@ -44,15 +44,26 @@ impl Service {
 
     /// Checks that the number of targets is that of the pools. Should those differ, the largest counts.
     fn check_targets(&self) -> Result<()> {
-        let pools =
-            self.node.storage.pools()?.into_iter().filter_map(|(pool, record)| Some((record.ok()?.targets, pool)));
-        match (pools.max(), self.node.targets.borrow().len() as u32) {
+        let mut counts = Vec::new();
+        for (pool, record) in self.node.storage.pools()? {
+            let Ok(record) = record else { continue };
+            // Release 0.3 made stores on added targets, and left the record as it was.
+            counts.push((record.targets.max(self.stored_targets(pool)?), pool));
+        }
+        match (counts.into_iter().max(), self.node.targets.borrow().len() as u32) {
             (Some((stored, pool)), configured) if stored != configured => Err(Der::INVAL.err(format!(
                 "the engine is configured with {configured} targets, but pool {pool} has {stored} here; \
                  set `targets: {stored}` again"
             ))),
             _ => Ok(()),
         }
+    }
+
+    /// How many targets an engine needs to open all stores and blobs that a pool has on this rank.
+    pub(super) fn stored_targets(&self, pool: Uuid) -> Result<u32> {
+        let with_blobs = self.node.tiers().ok().and_then(|tiers| tiers.pools().remove(&pool)).unwrap_or_default();
+        let last = self.node.storage.targets_with_files(pool)?.into_iter().chain(with_blobs).max();
+        Ok(last.map_or(0, |index| index.saturating_add(1)))
     }
 
     /// Opens a pool if it is an orphan that can be adopted.

@@ -188,6 +188,15 @@ impl Storage {
         directory.join(format!("vos-{target}"))
     }
 
+    /// The targets whose stores are files in a pool's directory.
+    ///
+    /// # Errors
+    /// `IO`, `NO_PERM`: names the path.
+    pub fn targets_with_files(&self, pool: Uuid) -> Result<Vec<u32>> {
+        let paths = if self.has(pool) { entries(&self.directory(pool))? } else { Vec::new() };
+        Ok(paths.iter().filter_map(|path| path.file_name()?.to_str()?.strip_prefix("vos-")?.parse().ok()).collect())
+    }
+
     /// The pool service's store in a pool's directory.
     pub fn service_path(directory: &Path) -> PathBuf {
         directory.join("rdb-pool")
