@@ -5,6 +5,7 @@ The hosts have no packages and no systemd: `apt-get` gives a host the new stage,
 run as they are printed. It is called like drills.py, by upgrade.sh.
 """
 
+import json
 import os
 import re
 import subprocess
@@ -226,17 +227,32 @@ def rolling(top):
     print(f"upgrade: {len(done)} operations, none failed, the longest {longest:.1f} s; {time.monotonic() - began:.0f} s in all")
 
 
+def start_unequal(site, small):
+    """A pool of the old release with two targets on each of four ranks. The hosts with these numbers have one."""
+    site.shapes = dict.fromkeys(small, cluster.Shape(targets=1, disks=1))
+    hosts = [site.new_host() for _ in range(4)]
+    for number in small:
+        hosts[number].disks[0].enlarge()
+    with using(OLD):
+        site.boot(hosts)
+        run("dmg pool create tank --properties rd_fac:1 --scm-size 64MiB --nvme-size 2GiB")
+        wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
+        wait_for("a container is made", lambda: attempt("daos container create tank files").returncode == 0)
+    assert site.pool()["total_targets"] == 8
+
+
+def check_existing_targets(site):
+    for host in site.hosts:
+        count = host.engine["targets"]
+        shown = run(f"dmg pool query-targets tank --rank {host.rank} --target-idx 0-{count - 1}")
+        assert shown.count("up_in") == count, shown
+
+
 def unequal(top, is_prepared):
     """Two hosts have fewer targets than the pool. They are excluded before the upgrade, as the page says, or when health names them."""
     page, small = Page(), [2, 3]
     with cluster.Site(top) as site:
-        site.shapes = dict.fromkeys(small, cluster.Shape(targets=1, disks=1))
-        with using(OLD):
-            site.boot([site.new_host() for _ in range(4)])
-            run("dmg pool create tank --properties rd_fac:1 --scm-size 64MiB --nvme-size 2GiB")
-            wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
-            wait_for("a container is made", lambda: attempt("daos container create tank files").returncode == 0)
-        assert site.pool()["total_targets"] == 8
+        start_unequal(site, small)
 
         def exclude():
             for number in small:
@@ -245,15 +261,24 @@ def unequal(top, is_prepared):
 
         if is_prepared:
             with using(OLD):
+                check_existing_targets(site)
+                for host in site.hosts:
+                    (record,) = (host.home / "control").rglob("rank.json")
+                    assert json.loads(record.read_text())["targets"] == host.engine["targets"]
                 exclude()
             for host in site.hosts:
                 page.follow(page.steps[1], {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
         else:
             for host in site.hosts:
                 restart(host)
+            # Its targets are down, and the one that doesn't exist can't return.
+            site.hosts[small[0]].stop()
+            wait_for("the host is excluded", lambda: site.hosts[small[0]].rank in site.pool()["disabled_ranks"])
+            site.hosts[small[0]].start()
             for number in small:
                 site.await_fault("target", f"rank {site.hosts[number].rank} target 1: it doesn't exist", LIMIT_S)
             exclude()
+        check_existing_targets(site)
         run("daos container set-prop tank files status:healthy")
         run("daos container forget-lost tank files")
         run("daos container create tank new --type POSIX")
@@ -283,7 +308,40 @@ def unequal(top, is_prepared):
         assert refused.returncode == 1 and "upgrade the client" in refused.stdout + refused.stderr, refused
 
 
-DRILLS = {"upgrade": rolling, "unequal_prepared": partial(unequal, is_prepared=True), "unequal": partial(unequal, is_prepared=False)}
+def unequal_raised(top):
+    """The smaller host is given the target that it lacked, while it runs the old release. That makes a store which its record doesn't count."""
+    page = Page()
+    with cluster.Site(top) as site:
+        start_unequal(site, [3])
+        *others, host = site.hosts
+        for other in others:
+            restart(other)
+            other.await_join()
+        run(f"dmg pool exclude tank --ranks {host.rank} --target-idx 1 --force")
+        page.follow(["settle"])
+        host.engine["targets"] = 2
+        with using(OLD):
+            restart(host)
+            host.await_join()
+            run(f"dmg pool reintegrate tank --ranks {host.rank} --target-idx 1")
+        # The other engines have known this rank with one target.
+        wait_for("all targets serve", lambda: not site.pool().get("disabled_targets"))
+        run("daos container create tank new --type POSIX --properties rd_fac:0")
+        assert site.files("put", container="new") == {}
+        host.engine["targets"] = 1
+        restart(host)
+        wait_for("the engine asks for both targets", lambda: "set `targets: 2` again" in (host.home / "engine.log").read_text())
+        host.engine["targets"] = 2
+        restart(host)
+        wait_for("all data is there", lambda: site.files("check", container="new") == {})
+
+
+DRILLS = {
+    "upgrade": rolling,
+    "unequal_prepared": partial(unequal, is_prepared=True),
+    "unequal": partial(unequal, is_prepared=False),
+    "unequal_raised": unequal_raised,
+}
 if len(sys.argv) > 1:
     DRILLS[sys.argv[1]](Path(sys.argv[2]))
 else:

@@ -12,7 +12,7 @@
 use crate::membership::cluster::Cluster;
 use crate::pool_map::state::{MapService, Problem};
 use daos_common::health::StoreLoss;
-use daos_common::pool_map::{DomainKind, PoolMap, Spared, Target};
+use daos_common::pool_map::{DomainKind, PoolMap, Spared, Target, Wanted};
 use daos_common::{Rank, Result};
 use daos_failpoints::planted::{self, Bug};
 use daos_wire::shards::{Condition, ShardReport, ShardReportReply, ShardReportRequest, Verdict};
@@ -252,8 +252,8 @@ impl MapService {
         let describe = |(id, problem): (&u32, &Problem)| {
             let target = map.target(*id).ok().filter(|target| cluster.check_up(target.rank).is_ok())?;
             let fails_io = problem.is_failure() && target.state.takes_part();
-            // Once it is excluded, nothing is left to repair.
-            if problem.is_nonexistent && !fails_io {
+            // One that is only down would be taken back by a leader or an engine of release 0.3.
+            if problem.is_nonexistent && !fails_io && target.wanted != Wanted::In {
                 return None;
             }
             let advice = match problem.condition {

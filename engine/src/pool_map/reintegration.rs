@@ -45,14 +45,14 @@ impl MapService {
         check_wanted: impl Fn() -> Result<()>,
     ) -> Result<()> {
         check_wanted()?;
-        let mut ids = chosen(&self.db.map(), rank, targets)?;
+        let ids = chosen(&self.db.map(), rank, targets)?;
         cluster.check_up(rank)?;
         if self.is_bare(cluster, rank).await {
-            ids = chosen(&self.db.map(), rank, &[])?;
+            let all_ids = chosen(&self.db.map(), rank, &[])?;
             let mut sizes = sizes()?;
             // A replica of the pool's service that has forgotten what it agreed to must not agree to something else.
             sizes.service_ranks.retain(|other| *other != rank);
-            self.accept_store_loss(cluster, &ids, StoreLoss::Replaced, last_copy).await?;
+            self.accept_store_loss(cluster, &all_ids, StoreLoss::Replaced, last_copy).await?;
             let created = cluster.call_rank::<_, ()>(rank, Opcode::TargetCreate, &sizes).await;
             created.map_err(|error| error.at("its pool shards"))?;
             self.absent.borrow_mut().bare.remove(&rank);
