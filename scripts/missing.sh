@@ -32,6 +32,7 @@ for package; do
     libsqlite3-dev) need "libsqlite3 with its header" sqlite-devel links sqlite3.h -lsqlite3 ;;
     iproute2) need ip iproute has ip ;;
     fuse3) need fusermount3 fuse3 has fusermount3 ;;
+    acl) need "getfacl and setfacl" acl has getfacl setfacl ;;
     procps) need ps procps-ng has ps ;;
     golang-go) need go golang has go ;;
     protobuf-compiler) need protoc protobuf-compiler has protoc ;;
