@@ -22,6 +22,8 @@ from launcher import LIMIT_S, ask, attempt, run, wait_for
 NEW = {name: os.environ[name] for name in ["PATH", "LD_LIBRARY_PATH"]}
 OLD = {"PATH": f"{os.environ['OLD_STAGE']}/bin:{NEW['PATH']}", "LD_LIBRARY_PATH": f"{os.environ['OLD_STAGE']}/lib"}
 UNTOLD = "before 0.3.0"
+#: Until background aggregation has removed what was truncated.
+AGGREGATION_S = 60
 
 
 @contextmanager
@@ -336,13 +338,68 @@ def unequal_raised(top):
         wait_for("all data is there", lambda: site.files("check", container="new") == {})
 
 
+def write_chunks(file, data):
+    with open(file, "r+b", buffering=0) as opened:
+        for chunk in range(1, 5):
+            os.pwrite(opened.fileno(), data, chunk << 20)
+
+
+def stale_parity(top):
+    """The old release leaves stale parity. Its check names the files, and their copies can be read during an upgrade and the way back."""
+    page, point, reference = Page(), top / "mount", top / "reference"
+    files = [point / f"file{number}" for number in range(30)]
+    with cluster.Site(top) as site, using(OLD):
+        site.boot([site.new_host() for _ in range(5)])
+        run("dmg pool create tank --properties rd_fac:1 --scm-size 64MiB --nvme-size 2GiB")
+        wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
+        run("daos container create tank files --type POSIX --file-oclass EC_2P1G2 --chunk-size 1MiB")
+        point.mkdir()
+        run(f"dfuse {point} tank files --disable-caching")
+        for file in files:
+            file.touch()
+            write_chunks(file, b"old" * 400)
+        run(f"dmg pool exclude tank --ranks {site.hosts[4].rank}")
+        wait_for("the pool is rebuilt", lambda: (pool := site.pool()).get("disabled_targets") == 2 and pool["rebuild"]["state"] == "done")
+        for file in files:
+            os.truncate(file, 0)
+        time.sleep(AGGREGATION_S)
+        run(f"dmg pool reintegrate tank --ranks {site.hosts[4].rank}")
+        page.follow(["settle"])
+        reference.touch()
+        for file in [reference, *files]:
+            write_chunks(file, b"new")
+
+        checked = attempt("daos container check tank files")
+        named = [file for file in files if re.search(rf"/{file.name}\b", checked.stdout + checked.stderr)]
+        assert checked.returncode == 1 and named, checked
+        for file in named:
+            for line in [f"cp -a {file} {point}/new", f"cmp {point}/new {reference}", f"mv {point}/new {file}"]:
+                run(line)
+        run("daos container check tank files")
+
+        def read_and_restart(host, release):
+            assert all(file.read_bytes() == reference.read_bytes() for file in files)
+            with using(release):
+                restart(host)
+
+        with using(NEW):
+            for release in [NEW, OLD]:
+                for host in site.hosts:
+                    page.follow(page.steps[1], {"restart daos_server": partial(read_and_restart, host, release)}, host=host.address)
+            assert {host.member()["release_version"] for host in site.hosts} == {old_release()}
+        run("daos container check tank files")
+        print(f"stale_parity: {len(named)} of {len(files)} files were named and copied")
+
+
 DRILLS = {
     "upgrade": rolling,
     "unequal_prepared": partial(unequal, is_prepared=True),
     "unequal": partial(unequal, is_prepared=False),
     "unequal_raised": unequal_raised,
+    "stale_parity": stale_parity,
 }
 if len(sys.argv) > 1:
     DRILLS[sys.argv[1]](Path(sys.argv[2]))
 else:
-    print(*DRILLS)
+    # The others are about faults of 0.3.
+    print(*(["upgrade"] if old_release() == UNTOLD else DRILLS))
