@@ -306,18 +306,18 @@ copy-on-write: stage
 package-life: shipped
 	OLD_STAGE=$${OLD_STAGE:-$$(scripts/old-release.sh 0.3)} compat-tests/installs/life.sh $(SHIPPED) $(PARTS)
 
-consumers-long: stage
-	compat-tests/consumers/romio.sh $(STAGE)
-	compat-tests/consumers/mpi.sh $(STAGE)
-	compat-tests/consumers/mpi.sh $(STAGE) "Intel MPI"
-	compat-tests/consumers/mpi_io.sh $(STAGE)
-	LONG=1 compat-tests/consumers/control.sh $(STAGE)
-	FILES=10000 compat-tests/consumers/pil4dfs.sh $(STAGE)
-	LONG=1 compat-tests/consumers/dfuse.sh $(STAGE)
-	LONG=1 compat-tests/consumers/pydaos.sh $(STAGE)
-	compat-tests/consumers/ai.sh $(STAGE)
-	compat-tests/consumers/page.sh $(STAGE)
-	compat-tests/consumers/nfs.sh $(STAGE)
+consumers-long: shipped
+	compat-tests/consumers/romio.sh $(SHIPPED)
+	compat-tests/consumers/mpi.sh $(SHIPPED)
+	compat-tests/consumers/mpi.sh $(SHIPPED) "Intel MPI"
+	compat-tests/consumers/mpi_io.sh $(SHIPPED)
+	LONG=1 compat-tests/consumers/control.sh $(SHIPPED)
+	FILES=10000 compat-tests/consumers/pil4dfs.sh $(SHIPPED)
+	LONG=1 compat-tests/consumers/dfuse.sh $(SHIPPED)
+	LONG=1 compat-tests/consumers/pydaos.sh $(SHIPPED)
+	compat-tests/consumers/ai.sh $(SHIPPED)
+	compat-tests/consumers/page.sh $(SHIPPED)
+	compat-tests/consumers/nfs.sh $(SHIPPED)
 	compat-tests/consumers/grafana.sh
 
 fsx: shipped
