@@ -245,6 +245,13 @@ time.sleep(1000)' &
     assert_eq!(start("dfuse mnt dev dev; cat mnt/file"), "kept\n".repeat(500));
 }
 
+/// Aim: a process that the command has detached leaves no zombie, so that a script can wait for its end.
+#[test]
+fn detached_processes_are_reaped() {
+    let script = "pid=$(sleep 0.2 >/dev/null & echo $!); timeout 60 tail --pid=$pid -f /dev/null; echo gone";
+    assert_eq!(run(&mut dev(&stage().join("bin")), script), "gone\n");
+}
+
 /// Aim: with metadata on SSD, too, the next start takes from other users what an older release has left to them.
 #[test]
 fn metadata_on_ssd_becomes_private() {

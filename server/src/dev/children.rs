@@ -3,6 +3,7 @@
 use crate::base::sys;
 use daos_common::{Der, Error, Result};
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
@@ -14,6 +15,8 @@ use tokio::process::{Child, Command};
 const GRACE: Duration = Duration::from_secs(2);
 /// The same for what the command has left running, which may have data to flush.
 const ORPHAN_GRACE: Duration = Duration::from_secs(10);
+/// Between two looks for orphans that have ended.
+const REAP_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two looks at something that can't be waited for.
 const LOOK: Duration = Duration::from_millis(2);
 
@@ -172,6 +175,17 @@ impl UserCommand {
 fn exit_code(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
     u8::try_from(code).unwrap_or(1)
+}
+
+/// Collects the command's orphans as they end, which `init` would do without this process.
+///
+/// The server waits for its own children at once. So only those are collected that had ended at the look before.
+pub async fn reap_orphans(is_daemon: impl Fn(u32) -> bool) -> Infallible {
+    loop {
+        let ended = Vec::from_iter(children_of("self").into_iter().filter(|pid| sys::is_exiting(*pid)));
+        tokio::time::sleep(REAP_INTERVAL).await;
+        ended.into_iter().filter(|pid| !is_daemon(*pid)).for_each(sys::reap);
+    }
 }
 
 /// Asks what the command has left running to end while the system still serves it: a `dfuse` then flushes and unmounts.

@@ -24,7 +24,7 @@ use crate::config::resolve::check_log_mask;
 use crate::engine::process::{PROGRAM as ENGINE, find_program};
 use crate::mgmt::pool_size::SCM_TARGET_MIN;
 use crate::{daemon, log};
-use children::{Agent, Environment, UserCommand, end_descendants, end_orphans};
+use children::{Agent, Environment, UserCommand, end_descendants, end_orphans, reap_orphans};
 use configuration::Owner;
 use daos_common::{Der, Error, Result};
 use gateway::Gateway;
@@ -216,6 +216,9 @@ async fn live(
         number = signals.next() => Ok(Some(signal_code(number))),
     };
     let environment = [gateway.as_ref().map(|it| it.environment.clone()).unwrap_or_default(), environment].concat();
+    let daemons = [agent.pid(), gateway.as_ref().and_then(Gateway::pid)];
+    let engines = || running.server.instances.iter().map(|engine| engine.status().pid);
+    let is_daemon = |pid| engines().chain(daemons).any(|ours| ours == Some(pid));
     let outcome = match outcome {
         Ok(None) if args.command.is_empty() => {
             announce(args, site, &settings, &environment, progress.begin.elapsed());
@@ -223,14 +226,16 @@ async fn live(
         }
         Ok(None) => {
             tracing::info!("ready after {} ms", progress.begin.elapsed().as_millis());
-            command(args, &environment, signals).await
+            tokio::select! {
+                biased;
+                code = command(args, &environment, signals) => code,
+                never = reap_orphans(&is_daemon) => match never {},
+            }
         }
         Ok(Some(code)) => Ok(code),
         Err(error) => Err(error),
     };
-    let daemons = [agent.pid(), gateway.as_ref().and_then(Gateway::pid)];
-    let engines = || running.server.instances.iter().map(|engine| engine.status().pid);
-    end_orphans(|pid| engines().chain(daemons).any(|ours| ours == Some(pid))).await;
+    end_orphans(is_daemon).await;
     if let Some(gateway) = gateway {
         gateway.stop().await;
     }
