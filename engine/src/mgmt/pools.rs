@@ -158,6 +158,7 @@ async fn try_once(service: &Rc<Service>, method: Method, body: &[u8], id: &str, 
     // others were deleted already, or are down.
     let is_forced = || mgmt::PoolDestroyReq::decode(body).is_ok_and(|request| request.force);
     if method == Method::PoolDestroy && (last.code() == Der::NONEXIST || is_elsewhere(&last) && is_forced()) {
+        await_group_map(service, &Vec::from_iter(ranks.iter().copied().map(Rank))).await;
         destroy_everywhere(service, pool, named(service.cluster.group_ranks(), ranks)).await?;
         return Ok(done(method, Ok(mgmt::PoolDestroyResp::default())));
     }
@@ -259,8 +260,16 @@ async fn destroy(
     }
     let (uuid, ranks) = (pool.db.pool(), named(pool.db.map().ranks().collect(), &request.svc_ranks));
     drop(pool);
+    await_group_map(&service, &ranks).await;
     destroy_everywhere(&service, uuid, ranks).await?;
     Ok(mgmt::PoolDestroyResp::default())
+}
+
+/// Gives ranks that have just joined the time to appear in this engine's group map. One that doesn't counts as away.
+async fn await_group_map(service: &Rc<Service>, ranks: &[Rank]) {
+    if let Err(error) = pool_create::until_known(service, || pool_create::known(service, ranks)).await {
+        tracing::info!("destroying a pool: {error}");
+    }
 }
 
 /// Those of some ranks that a request to destroy a pool names, if it names any. daos_server names all that are up, and remembers the
