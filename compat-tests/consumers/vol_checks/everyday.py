@@ -13,8 +13,11 @@ from numpy.testing import assert_array_equal
 
 from vol_checks import SEED, check, expect, raises
 
+#: HDF5's pass-through connector loses the errno, by which h5py knows that a file is missing.
+check_with_errno = check(only=["native", "daos"])
 
-@check
+
+@check_with_errno
 def mode_a_creates_and_appends(path: str) -> None:
     raises(FileNotFoundError, h5py.File, path, "r")
     raises(FileNotFoundError, h5py.File, path, "r+")
@@ -26,7 +29,7 @@ def mode_a_creates_and_appends(path: str) -> None:
         expect(list(f.keys()), ["a", "b", "c"])
 
 
-@check
+@check_with_errno
 def paths_in_use(path: str) -> None:
     raises(FileNotFoundError, h5py.File, path + "-missing/file.h5", "w")
     with open(path, "w") as text:
@@ -238,7 +241,7 @@ def write_part(path: str, part: int) -> int:
         return int(f["row"][:].sum())
 
 
-@check
+@check_with_errno
 def workers_open_files(path: str) -> None:
     values = np.arange(60).reshape(6, 10)
     with h5py.File(path, "w") as f:

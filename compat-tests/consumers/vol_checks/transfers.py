@@ -60,8 +60,9 @@ def sparse_datasets_are_copied(path):
         expect([f["y"][at, at] for at in (5, 6, 5000, -1)], [1, 7, 7, 2])
 
 
-@check
+@daos_check
 def sparse_native_datasets_are_copied(path):
+    """Between two native files, HDF5 1.14.5 fails to copy some of these."""
     with h5py.File(path + "-native", "w", driver="stdio", libver="latest") as native, h5py.File(path, "w") as f:
         for number, limits in enumerate([(8, None), (None, 8), (None, None), (16, 16)]):
             x = native.create_dataset(f"{number}", (8, 8), "i4", chunks=(2, 2), maxshape=limits)
