@@ -23,6 +23,7 @@
 //! | [`losses`] | the same with ranks that stay dead, and whether the pool heals |
 //! | [`returns`] | a group that loses too many shards, and gets them back |
 //! | [`backups`] | whether incremental backups find all changes |
+//! | [`promotions`] | a write to a small file while another client moves it out of its head |
 //! | [`skew`] | transactions beside an engine whose time is ahead |
 //! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
 //! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
@@ -51,6 +52,7 @@ pub mod losses;
 pub mod management;
 mod observe;
 pub mod os;
+pub mod promotions;
 pub mod register;
 pub mod returns;
 pub mod run;

@@ -9,7 +9,7 @@ use daos_failpoints::planted::Bug;
 use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{background, growth, leases, lives, losses, returns, run, service_faults, skew};
+use daos_sim::{background, growth, leases, lives, losses, promotions, returns, run, service_faults, skew};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -265,6 +265,7 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce => ("--lasting, ", &losses::tell_alone),
         Bug::LastOneIsEnough => ("returns, ", &returns::tell_alone),
         Bug::ZoneBoundTooLow => ("backups, ", &daos_sim::backups::tell_alone),
+        Bug::MoveNotValidated => ("promotions, ", &promotions::tell_alone),
         Bug::NoUncertaintyWindow => ("skew, ", &skew::tell_alone),
         _ if OF_DISKS.contains(&bug) => ("--disks, ", &disk_faults::tell_alone),
         _ if OF_SERVICES.contains(&bug) => ("--services, ", &service_faults::tell_alone),

@@ -55,6 +55,15 @@ fn skewed_clocks() {
     }
 }
 
+/// Aim: a promotion keeps what another client writes to the head between its read and its commit.
+#[test]
+fn writes_beside_promotions() {
+    for seed in 1..=4 {
+        let outcome = daos_sim::promotions::tell_alone(seed, None).expect("a promotion");
+        assert!(outcome.violations.is_empty(), "seed {seed}: {outcome:?}");
+    }
+}
+
 /// Aim: the service of a new pool looks after its ranks from the start, not only when another replica has taken over.
 #[test]
 fn a_new_pool_goes_on_without_its_dead() {

@@ -234,7 +234,6 @@ impl Bug {
         match self {
             Bug::InFlightMissed => &[FailPoint::AllPrepared, FailPoint::Decided],
             Bug::OneSpeaksForAll => &[FailPoint::AllPrepared],
-            Bug::MoveNotValidated => &[FailPoint::HeadRead],
             Bug::SnapshotsForgotten => &[FailPoint::ObjectListed],
             Bug::LostOffersIgnored => &[FailPoint::OffersMade, FailPoint::ObjectListed],
             _ => &[],
