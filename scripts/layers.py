@@ -88,7 +88,7 @@ LAYERS = {
     "sim/src": (
         "device disk files ledger management register service_store ssd enclosure host os world admin client "
         "observe growth verdict fault_matrix run disk_faults leases losses service_faults skew background "
-        "backups returns lives"
+        "backups returns lives promotions"
     ),
     "compat-tests/src/models": "random c array kv object pipeline posix",
 }
