@@ -12,6 +12,9 @@ here=$(realpath "$(dirname "$0")")
 if [ "${3:-}" != --inside ]; then
     python=$("$here/build.sh" h5py "$stage")
     "$here/../../scripts/install.sh" fuse3 valgrind
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    cd "$work"
     PATH=$python/bin:$PATH "$stage/bin/daos_server" dev --engines 3 --targets 1 --size 256M --data-size 0 -- \
         daos_hdf5 --connector "$connector" python3 "$here/h5py_redundancy.py"
     for class in RP_2G1 EC_2P1G1; do
@@ -21,7 +24,8 @@ if [ "${3:-}" != --inside ]; then
     done
     PATH=$python/bin:$PATH "$stage/bin/daos_server" dev --pool tank --size 256M --data-size 0 -- \
         daos_hdf5 --connector "$connector" python3 "$here/h5py_full_pool.py"
-    exec "$stage/bin/daos_server" dev --pool tank --cont box --data-size 0 -- "$0" "$stage" "$connector" --inside "$python"
+    "$stage/bin/daos_server" dev --pool tank --cont box --data-size 0 -- "$here/h5py.sh" "$stage" "$connector" --inside "$python"
+    exit
 fi
 
 python=$4
