@@ -296,6 +296,21 @@ def unequal(top, is_prepared):
         run(f"dmg pool reintegrate tank --ranks {rank} --target-idx 0")
         page.follow(["settle"])
 
+        # New storage, too, serves with the named targets alone.
+        host = site.hosts[small[1]]
+        run(f"dmg pool exclude tank --ranks {host.rank}")
+        site.await_rebuild(len(small) + 1)
+        host.stop()
+        host.install()
+        host.disks[0].enlarge()
+        host.start()
+        host.await_server()
+        site.await_fault("rank_down", "awaitformat")
+        run(f"dmg storage format --replace -l {host.address}")
+        host.await_join()
+        run(f"dmg pool reintegrate tank --ranks {host.rank} --target-idx 0")
+        page.follow(["settle"])
+
         # The pool gets a new leader, which has to learn that the targets don't exist.
         for host in site.hosts:
             page.follow(page.steps[1], {"restart daos_server": lambda host=host: restart(host)}, host=host.address)
@@ -333,6 +348,14 @@ def unequal_raised(top):
         host.engine["targets"] = 1
         restart(host)
         wait_for("the engine asks for both targets", lambda: "set `targets: 2` again" in (host.home / "engine.log").read_text())
+
+        # Without its record the pool is an orphan, and the engine starts. The adoption must count the stores.
+        (record,) = (host.home / "control").rglob("rank.json")
+        record.unlink()
+        restart(host)
+        host.await_join()
+        wait_for("the pool is adopted", lambda: attempt(f"dmg pool reintegrate tank --ranks {host.rank} --target-idx 0") and record.exists())
+        assert json.loads(record.read_text())["targets"] == 2
         host.engine["targets"] = 2
         restart(host)
         wait_for("all data is there", lambda: site.files("check", container="new") == {})
