@@ -58,21 +58,11 @@ impl PoolService {
     /// # Errors
     /// `NOTSUPPORTED`: a rank is of an older release; `NOSPACE`: a target is too full; `BUSY`: older clients are connected; a rank doesn't answer.
     pub async fn upgrade(self: &Rc<Self>, cluster: &Rc<Cluster>, placement: Placement) -> Result<()> {
-        cluster.require_version(&self.db.all_ranks(), UPGRADES_SINCE).await.map_err(|error| match error.code() {
-            Der::NOTSUPPORTED => error,
-            _ => error.with_message(format!(
-                "{}; start it: an upgrade checks the release of each rank that is in service or has a service replica",
-                error.message()
-            )),
-        })?;
-        let is_newest = props::number(&self.db.props(), po::GLOBAL_VERSION) >= POOL_VERSION;
-        match is_newest && !self.has_status(UpgradeStatus::Failed) {
-            true if placement == Placement::Kept => {}
-            true => self.begin_balancing(cluster, placement).await?,
-            false if placement != Placement::Kept => {
-                return Err(Der::INVAL.err("its stores have an older format; upgrade it without --balance first"));
-            }
-            false => self.set_status(UpgradeStatus::InProgress)?,
+        // A request that is resent after the leader has died finds its order recorded, and one rank less to ask.
+        let is_ordered = self.has_status(UpgradeStatus::InProgress)
+            && (placement == Placement::Kept || self.db.extra::<BalancingOrdered>()?.is_some());
+        if !is_ordered {
+            self.order_upgrade(cluster, placement).await?;
         }
         self.resume_upgrade(cluster);
         let deadline = cluster.node.runtime.now() + WAIT;
@@ -84,6 +74,25 @@ impl PoolService {
                 Err(Der::NOSPACE.err("a target's memory tier is too full; remove data or snapshots, and upgrade again"))
             }
             false => Ok(()),
+        }
+    }
+
+    async fn order_upgrade(&self, cluster: &Rc<Cluster>, placement: Placement) -> Result<()> {
+        cluster.require_version(&self.db.all_ranks(), UPGRADES_SINCE).await.map_err(|error| match error.code() {
+            Der::NOTSUPPORTED => error,
+            _ => error.with_message(format!(
+                "{}; start it: an upgrade checks the release of each rank that is in service or has a service replica",
+                error.message()
+            )),
+        })?;
+        let is_newest = props::number(&self.db.props(), po::GLOBAL_VERSION) >= POOL_VERSION;
+        match is_newest && !self.has_status(UpgradeStatus::Failed) {
+            true if placement == Placement::Kept => Ok(()),
+            true => self.begin_balancing(cluster, placement).await,
+            false if placement != Placement::Kept => {
+                Err(Der::INVAL.err("its stores have an older format; upgrade it without --balance first"))
+            }
+            false => self.set_status(UpgradeStatus::InProgress),
         }
     }
 

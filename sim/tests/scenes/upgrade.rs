@@ -1,10 +1,10 @@
-//! What `dmg pool upgrade --wait` hears.
+//! What `dmg pool upgrade` hears.
 
 use daos_client::object::handle::OPEN_RW;
 use daos_client::{Object, View};
 use daos_common::ObjectId;
 use daos_common::oclass::ObjectClass;
-use daos_common::props::POOL_VERSION;
+use daos_common::props::{self, POOL_VERSION, UpgradeStatus, po};
 use daos_sim::client::Client;
 use daos_sim::world::World;
 use futures_util::future::{Either, join, join_all, select};
@@ -55,6 +55,35 @@ fn an_upgrade_shows_its_progress() {
         };
         seen.dedup();
         assert!(is_accepted && seen.len() >= 5 && seen.is_sorted() && seen[seen.len() - 1] <= 1000, "{seen:?}");
+        Ok(())
+    });
+    told.expect("a story");
+}
+
+/// Aim: a request that is resent after a rank has died isn't refused if the upgrade has begun.
+#[test]
+fn a_resent_upgrade_is_accepted() {
+    daos_sim::os::enter(1);
+    let world = World::new(1, RANKS).expect("a world");
+    let told = world.tell_managed(async {
+        for rank in 0..RANKS {
+            world.start(rank).await?;
+        }
+        world.create_old_pool("tank", RANKS, 1).await?;
+        let client = Client::connect(&world, "tank", 0, ["RP_2G1"; 2]).await?;
+        let follower = 1 - world.replicas("tank")[0];
+        let has_begun = async || {
+            let answer = client.container.pool().query(&client.context, false, vec![po::UPGRADE_STATUS]).await;
+            props::number(&answer.expect("an answer").props, po::UPGRADE_STATUS) == UpgradeStatus::InProgress as u64
+        };
+        client.write(&client.object, View::Newest, 0, 1).await?;
+        let kill = async {
+            while !has_begun().await {}
+            world.keep_down(follower, true);
+            world.kill(follower);
+        };
+        join(world.upgrade("tank"), kill).await;
+        assert!(has_begun().await && world.upgrade("tank").await);
         Ok(())
     });
     told.expect("a story");
