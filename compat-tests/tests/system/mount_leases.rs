@@ -145,6 +145,28 @@ fn own_writes_keep_pages() {
     assert!(requests < 10 * 16, "{requests} requests");
 }
 
+/// Aim: what one long read has fetched after another mount's write stays cached when the kernel asks for the attributes again.
+#[test]
+fn pages_are_dropped_once() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "2"]);
+    let [reader, writer] = ["reader", "writer"].map(|name| Mount::new(&system, name, &[]));
+    let mut all = vec![1; 32 << 20];
+    fs::write(writer.path("file"), &all).expect("written");
+    let file = File::open(reader.path("file")).expect("opened");
+    file.read_exact_at(&mut all, 0).expect("read");
+    File::options().write(true).open(writer.path("file")).and_then(|it| it.write_all_at(&[2], 0)).expect("written");
+    std::thread::sleep(QUIET);
+    file.read_exact_at(&mut all, 0).expect("read");
+    let requests = requests_during(&system, || {
+        file.metadata().expect("a stat");
+        file.read_exact_at(&mut all, 0).expect("read");
+    });
+    assert!(all[0] == 2 && requests < 16, "{requests} requests");
+}
+
 /// Aim: what a mount derives from its own writes, without asking, is what the engines tell another mount.
 #[test]
 fn own_writes_give_the_stored_attributes() {

@@ -16,6 +16,9 @@ use daos_common::Epoch;
 use daos_dfs::layout::entry::Time;
 use daos_dfs::ops::attr::Stat;
 
+/// Fetching so much again costs about as much as one answer that the kernel may not cache.
+const ANSWER_COST_BYTES: u64 = 64 << 10;
+
 /// Why the kernel is told attributes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Occasion {
@@ -128,6 +131,8 @@ pub struct Pages<G> {
     size_min: u64,
     size_max: u64,
     mtime: Time,
+    /// What has been read since the last drop, less the cost of the answers that have kept it. `None` once this mount has written.
+    refill_bytes: Option<u64>,
     /// `None`: not known.
     permissions: Option<Permissions>,
     /// Those in the last answer, which it has if nothing has happened since that was asked for.
@@ -146,6 +151,7 @@ impl<G: Copy + Eq> Pages<G> {
             size_min: stat.size,
             size_max: stat.size,
             mtime: stat.mtime,
+            refill_bytes: Some(0),
             permissions: Some(Permissions::of(stat)),
             offered: None,
             writes_begun: 0,
@@ -208,8 +214,11 @@ impl<G: Copy + Eq> Pages<G> {
         }
         // Under a lease it has grown by a write of this mount that is yet to end.
         if are_valid && !has_grown {
-            // This mount's writes have gone through the pages, but have changed the mtime.
-            let hides_mtime = self.has_same_generation(seen.version) && self.is_filled && stat.mtime != self.mtime;
+            // This mount's writes have gone through the pages, but have changed the mtime. Or a drop has overtaken the new one.
+            let hides_mtime = self.has_same_generation(seen.version)
+                && self.is_filled
+                && stat.mtime != self.mtime
+                && self.charge_answer();
             if seen.is_promised || self.has_same_generation(seen.version) {
                 self.version = seen.version;
             }
@@ -240,6 +249,13 @@ impl<G: Copy + Eq> Pages<G> {
             return Step::Answer(self.leave_to_kernel(seen, occasion));
         }
         drop
+    }
+
+    /// Whether the pages are worth one more uncached answer, which then counts against them.
+    fn charge_answer(&mut self) -> bool {
+        let Some(bytes) = self.refill_bytes else { return true };
+        self.refill_bytes = Some(bytes.saturating_sub(ANSWER_COST_BYTES));
+        bytes > ANSWER_COST_BYTES
     }
 
     /// Whether nothing that is known here has overtaken an answer to a request from then.
@@ -293,7 +309,7 @@ impl<G: Copy + Eq> Pages<G> {
     /// Notes that all are about to be dropped. Later ones are of this version at least.
     pub fn begin_drop(&mut self, seen: Option<Seen<'_, G>>) {
         self.version = seen.map_or(Version::UNKNOWN, |seen| seen.version);
-        self.mtime = seen.map_or(self.mtime, |seen| seen.stat.mtime);
+        self.refill_bytes = Some(0);
         self.is_filled = false;
         self.now.drops += 1;
     }
@@ -310,8 +326,11 @@ impl<G: Copy + Eq> Pages<G> {
     }
 
     /// Notes a request that the kernel may keep the data of.
-    pub fn begin_read(&mut self, path: Path) {
-        self.is_filled |= path == Path::Buffered;
+    pub fn begin_read(&mut self, path: Path, bytes: u64) {
+        if path == Path::Buffered {
+            self.is_filled = true;
+            self.refill_bytes = self.refill_bytes.map(|sum| sum.saturating_add(bytes));
+        }
     }
 
     /// Decides about a read that has met the file's end, which the kernel may take for its size.
@@ -335,7 +354,8 @@ impl<G: Copy + Eq> Pages<G> {
     }
 
     pub fn begin_write(&mut self, path: Path) {
-        self.begin_read(path);
+        self.is_filled |= path == Path::Buffered;
+        self.refill_bytes = None;
         self.writes_begun += 1;
         self.short_reads.forget_versions();
     }
@@ -385,7 +405,7 @@ mod tests {
     fn filled() -> Pages<u8> {
         let mut pages = Pages::new(&stat(100, 1));
         assert_eq!(step(&mut pages, &stat(100, 1), Some(1), Occasion::Read), Step::Answer(Answer::Cached));
-        pages.begin_read(Path::Buffered);
+        pages.begin_read(Path::Buffered, 100);
         pages
     }
 
@@ -401,6 +421,21 @@ mod tests {
             (101, 2, None, Step::DropAndExtend),
         ] {
             assert_eq!(step(&mut filled(), &stat(size, epoch), generation, Occasion::Read), expected);
+        }
+    }
+
+    /// Aim: after a drop the kernel gets the new mtime, and so drops again, only when hiding it has cost as much as that would.
+    #[test]
+    fn a_refill_is_kept_for_a_while() {
+        let changed = Stat { mtime: Time { seconds: 7, nanos: 0 }, ..stat(100, 2) };
+        let version = Version { generation: Some(2), epoch: None };
+        for (bytes, hidden) in [(4096, 0), (4 * ANSWER_COST_BYTES, 3)] {
+            let mut pages = filled();
+            pages.begin_drop(Some(Seen { stat: &changed, version, is_promised: true, asked: pages.mark() }));
+            pages.begin_read(Path::Buffered, bytes);
+            let steps = [(); 6].map(|()| step(&mut pages, &changed, Some(2), Occasion::Read));
+            assert!(steps[..hidden].iter().all(|it| *it == Step::Answer(Answer::WithMtime(Time::default()))));
+            assert!(steps[hidden..].iter().all(|it| *it == Step::Answer(Answer::Cached)), "{steps:?}");
         }
     }
 

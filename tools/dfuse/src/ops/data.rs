@@ -158,7 +158,7 @@ impl Data {
     /// Answers a read.
     pub fn read(self: &Arc<Self>, request: Io, size: usize, reply: ReplyData) {
         let inode = request.handle.inode.clone();
-        inode.known().pages.begin_read(request.path);
+        inode.known().pages.begin_read(request.path, size as u64);
         let version = (request.path == Path::Buffered).then(|| Version::of(&inode)).flatten();
         self.write_back.flush_contents(&inode);
         let range = request.offset..request.offset + size as u64;
