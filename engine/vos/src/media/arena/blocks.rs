@@ -1,6 +1,6 @@
 //! The blocks of a mapped file. Where overwriting one needs another, a store to the mapping raises SIGBUS once the file system is full.
 
-use rustix::fs::{FallocateFlags, IFlags, fallocate, fstatvfs, ioctl_getflags, ioctl_setflags};
+use rustix::fs::{FallocateFlags, IFlags, fallocate, fstatfs, fstatvfs, ioctl_getflags, ioctl_setflags};
 use std::fs::File;
 use std::ops::Range;
 
@@ -21,6 +21,9 @@ pub(super) fn disable_copy_on_write(file: &File) {
 
 /// For XFS, where `cp` leaves the blocks shared with the copy. It goes as far as there is space: the data has to stay readable.
 pub(super) fn unshare(file: &File, bytes: Range<u64>) {
+    if fstatfs(file).is_ok_and(|it| it.f_type == libc::TMPFS_MAGIC) {
+        return;
+    }
     for start in bytes.clone().step_by(UNSHARE_STEP_BYTES as usize) {
         let len = UNSHARE_STEP_BYTES.min(bytes.end - start);
         if !leaves_headroom(file, len) || fallocate(file, FallocateFlags::UNSHARE_RANGE, start, len).is_err() {

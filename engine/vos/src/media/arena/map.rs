@@ -233,15 +233,17 @@ pub(super) fn create_file(path: &Path, len: u64, durability: Durability, provisi
         .open(path)
         .map_err(|error| Error::from(error).at(path.display()))?;
     blocks::disable_copy_on_write(&file);
+    let first_step = BACKING_STEP_BYTES.min(len);
     let map = lock(&file, path)
         .and_then(|()| match provisioning {
             // Only where the file system can reserve blocks later.
-            Provisioning::Thin if reserve_blocks(&file, 0, PAGE_BYTES).is_ok() => {
+            Provisioning::Thin if reserve_blocks(&file, 0, first_step).is_ok() => {
                 file.set_len(len).map_err(|error| Error::from(error).at(path.display()))
             }
             Provisioning::Thin | Provisioning::Thick => allocate(&file, path, len),
         })
-        .and_then(|()| map_file(path, file, len, durability));
+        .and_then(|()| map_file(path, file, len, durability))
+        .inspect(|map| map.backed.set(map.backed.get().max(first_step)));
     if map.is_err() {
         let _ = std::fs::remove_file(path);
     }
