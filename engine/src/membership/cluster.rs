@@ -99,7 +99,20 @@ impl Cluster {
         opcode: Opcode,
         request: &Q,
     ) -> Result<R> {
-        self.call_rank_within(rank, opcode, request, self.node.timeout).await
+        self.call_rank_within(rank, opcode, request, self.timeout_of(opcode)).await
+    }
+
+    /// How long a rank that lives may take for an operation.
+    pub(super) fn timeout_of(&self, opcode: Opcode) -> Duration {
+        /// New stores get all their memory at once, which takes minutes for a large pool on a busy host.
+        const CREATION_FACTOR: u32 = 4;
+        match opcode {
+            Opcode::TargetCreate
+            | Opcode::TargetCreateUpgraded
+            | Opcode::TargetCreateBalanced
+            | Opcode::TargetRenew => CREATION_FACTOR * self.node.timeout,
+            _ => self.node.timeout,
+        }
     }
 
     /// As [`Cluster::call_rank`], with a limit of its own.

@@ -112,7 +112,7 @@ impl Cluster {
             Some((&first, others)) => (first, others),
         };
         let request = RelayRequest { opcode: opcode as u16, body: body.to_vec(), ranks: ranks.clone() };
-        let limit = self.node.timeout + MARGIN * levels(others.len());
+        let limit = self.timeout_of(opcode) + MARGIN * levels(others.len());
         match self.call_rank_within::<_, RelayReply>(first, Opcode::Relay, &request, limit).await {
             Ok(RelayReply { answers }) => {
                 let plain = |(code, message)| Error::new(Der::from_number(code).unwrap_or(Der::MISC), message);
@@ -131,7 +131,7 @@ impl Cluster {
     }
 
     async fn ask_rank(self: &Rc<Self>, rank: Rank, opcode: Opcode, body: &[u8]) -> Result<Vec<u8>> {
-        let call = || self.call_raw(rank, opcode, body.to_vec(), self.node.timeout);
+        let call = || self.call_raw(rank, opcode, body.to_vec(), self.timeout_of(opcode));
         for _ in 0..RESENDS {
             match call().await {
                 Err(error) if error.code() == Der::NOREPLY => {}

@@ -116,3 +116,20 @@ fn a_pool_finds_its_service_alone() {
         assert_ne!(pool.leader.0, first);
     });
 }
+
+/// Aim: a pool is created although a rank needs longer for its stores than other requests may take.
+#[test]
+fn a_slow_rank_creates_its_stores() {
+    daos_sim::os::enter(1);
+    let flush_time = |target| if target < 2 { Duration::from_micros(100) } else { Duration::from_secs(4) };
+    let world = World::new(1, 2).expect("a world").with_ssds(flush_time);
+    let told = world.tell_managed(async {
+        world.start(0).await?;
+        world.start(1).await?;
+        let began = world.network.elapsed();
+        world.create_pool("tank", 2, 1).await?;
+        Ok(world.network.elapsed() - began)
+    });
+    let took = told.expect("a pool");
+    assert!(took > Duration::from_secs(30), "{took:?}");
+}
