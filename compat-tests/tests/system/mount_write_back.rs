@@ -252,6 +252,7 @@ fn a_late_batch_spares_the_files_of_others() {
 }
 
 /// Aim: a directory shows a new mtime at once, and `rmdir` counts the files that are deferred and those that stay.
+/// The mtime needn't grow: it is from the client's clock until the commit, and then from an engine's.
 #[test]
 fn directories_know_of_deferred_changes() {
     if !there_is_fuse() {
@@ -266,13 +267,13 @@ fn directories_know_of_deferred_changes() {
     for name in ["a", "b", "c"] {
         let before = mtime();
         let _open = File::create_new(top.join(name)).expect("a file");
-        assert!(mtime() > before);
+        assert_ne!(mtime(), before);
         assert_eq!(rmdir(), Err(Some(libc::ENOTEMPTY)));
     }
     for name in ["a", "b", "c"] {
         let before = mtime();
         fs::remove_file(top.join(name)).expect("an unlink");
-        assert!(mtime() > before);
+        assert_ne!(mtime(), before);
         assert_eq!(rmdir(), if name == "c" { Ok(()) } else { Err(Some(libc::ENOTEMPTY)) });
     }
 }
