@@ -285,6 +285,8 @@ def full_pool(site, row):
     wait_for("the rebuild says what it waits for", lambda: "dmg pool extend" in row.run("pool query"))
     row.run("extend", ranks="4,5")
     site.await_rebuild(2)
+    # The small files have followed their directory to two targets, which may still be full enough for the warning.
+    run("dmg pool resize tank --scm-size 48MiB")
 
 
 @drill("most replicas of the management service are lost", outage=True)
