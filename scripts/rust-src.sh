@@ -1,8 +1,13 @@
 #!/usr/bin/env bash
-# rust-src.sh: prints the prefix of a Rust of our `rust-version` that has the sources of its standard library, for `-Zbuild-std`. It is
-# conda-forge's, in target/rust-src: a site's rustup may have no such component.
+# rust-src.sh: prints the prefix of a Rust that has the sources of its standard library, for `-Zbuild-std`: the host's, if it has the
+# component rust-src, or else conda-forge's newest, in target/rust-src. That may be older than our `rust-version`, so callers pass
+# `--ignore-rust-version`.
 . "$(dirname "$0")/strict.sh"
 cd "$(dirname "$0")/.."
-rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-scripts/conda.sh target/rust-src --no-deps "rust=$rust" "rust-std-$(uname -m)-unknown-linux-gnu=$rust" "rust-src=$rust"
-realpath target/rust-src
+prefix=$(rustc --print sysroot)
+if [ ! -d "$prefix/lib/rustlib/src/rust/library" ]; then
+    prefix=$PWD/target/rust-src
+    scripts/conda.sh "$prefix" --no-deps rust "rust-std-$(uname -m)-unknown-linux-gnu" rust-src >&2
+    echo "rust-src.sh: this Rust lacks the component rust-src; taking conda-forge's $("$prefix/bin/rustc" --version)" >&2
+fi
+realpath "$prefix"

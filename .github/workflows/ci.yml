@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 120
     container:
       # Debian 12, with the `rust-version` of Cargo.toml.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests mount FUSE, and make namespaces and loop devices. Somebody has to reap the daemons that they kill.
       options: --privileged --init
       volumes:

@@ -59,8 +59,8 @@ impl Usage {
     pub fn to_bytes(self) -> [u8; USAGE_BYTES] {
         let mut bytes = [0; USAGE_BYTES];
         let words = [self.inodes, self.open_files, self.pools, self.containers, self.inode];
-        for (place, word) in bytes.chunks_exact_mut(8).zip(words) {
-            place.copy_from_slice(&word.to_ne_bytes());
+        for (place, word) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(words) {
+            *place = word.to_ne_bytes();
         }
         bytes[44] = self.is_resident.into();
         bytes

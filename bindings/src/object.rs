@@ -181,9 +181,8 @@ impl Object {
         let mut recxs = vec![sys::daos_recx_t { rx_idx: 0, rx_nr: BYTES as u64 }; places.len()];
         let mut dkeys: Vec<sys::d_iov_t> = places.iter().map(|(_, dkey)| iov(dkey)).collect();
         let mut iovs: Vec<sys::d_iov_t> = rooms.iter_mut().map(|room| iov_mut(room)).collect();
-        let mut iods: Vec<sys::daos_iod_t> =
-            recxs.chunks_exact_mut(1).map(|recx| iod(akey, IOD_ARRAY, 1, recx)).collect();
-        let mut sgls: Vec<sys::d_sg_list_t> = iovs.chunks_exact_mut(1).map(sgl).collect();
+        let mut iods: Vec<sys::daos_iod_t> = recxs.chunks_mut(1).map(|recx| iod(akey, IOD_ARRAY, 1, recx)).collect();
+        let mut sgls: Vec<sys::d_sg_list_t> = iovs.chunks_mut(1).map(sgl).collect();
         let fetched = together(places.len(), "daos_obj_fetch", |at, event| {
             // SAFETY: every pointer is to an element of a local list, which lives until the calls have ended.
             unsafe {

@@ -14,13 +14,10 @@ target=${TSAN_TARGET_DIR:-$top/target/tsan}
 triple=$(rustc -vV | sed -n 's/^host: //p')
 
 cd "$top"
-sysroot=$(rustc --print sysroot)
-if [ ! -d "$sysroot/lib/rustlib/src/rust/library" ]; then
-    sysroot=$(scripts/rust-src.sh)
-    PATH=$sysroot/bin:$PATH
-fi
+sysroot=$(scripts/rust-src.sh)
+PATH=$sysroot/bin:$PATH
 RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zsanitizer=thread" cargo build -Zbuild-std --target "$triple" --target-dir "$target" \
-    -p libdaos -p libdaos-common -p libgurt
+    --ignore-rust-version -p libdaos -p libdaos-common -p libgurt
 built=$target/$triple/debug
 library=$target/lib
 mkdir -p "$library"

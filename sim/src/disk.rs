@@ -117,12 +117,12 @@ impl Store {
         let mut buffer = vec![0; RUN_BYTES];
         for run in self.written_runs() {
             self.file.read_exact_at(&mut buffer[..run.len()], run.start as u64)?;
-            for (offset, page) in run.step_by(PAGE).zip(buffer.chunks_exact_mut(PAGE)) {
+            for (offset, page) in run.step_by(PAGE).zip(buffer.as_chunks_mut::<PAGE>().0) {
                 if page == self.safe.get(&offset).map_or(&[0; PAGE], |safe| &**safe) {
                     continue;
                 }
                 let safe = self.safe_page(offset);
-                for (line, safe) in page.chunks_exact_mut(LINE).zip(safe.chunks_exact_mut(LINE)) {
+                for (line, safe) in page.as_chunks_mut::<LINE>().0.iter_mut().zip(safe.as_chunks_mut::<LINE>().0) {
                     if line != safe && random.random_bool(0.5) {
                         line.copy_from_slice(safe);
                     }

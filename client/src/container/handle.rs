@@ -469,7 +469,7 @@ impl Container {
 
     /// Counts a small read of a file; whether it closely follows a commit of this handle.
     pub(crate) fn take_leader_read(&self) -> bool {
-        self.leader_reads.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+        self.leader_reads.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 
     /// How many epochs were noted: where clocks differ, a change need not have the newest.

@@ -34,7 +34,7 @@ fn ranges(random: &mut Random) -> Vec<Range> {
     let mut cuts: Vec<u64> = (0..2 + random.below(6)).map(|_| random.below(SPACE)).collect();
     cuts.sort_unstable();
     let mut ranges: Vec<Range> =
-        cuts.chunks_exact(2).map(|pair| Range { index: pair[0], cells: pair[1] - pair[0] }).collect();
+        cuts.as_chunks::<2>().0.iter().map(|pair| Range { index: pair[0], cells: pair[1] - pair[0] }).collect();
     if random.below(3) == 0 {
         ranges.reverse();
     }

@@ -49,8 +49,10 @@ impl ClassAttributes {
     /// The stored form: format, schema, class id, cell bytes, as u32 little endian.
     pub fn to_bytes(self) -> [u8; 16] {
         let mut bytes = [0; 16];
-        for (place, value) in bytes.chunks_exact_mut(4).zip([FORMAT, self.schema, self.class.id(), self.cell_bytes]) {
-            place.copy_from_slice(&value.to_le_bytes());
+        for (place, value) in
+            bytes.as_chunks_mut::<4>().0.iter_mut().zip([FORMAT, self.schema, self.class.id(), self.cell_bytes])
+        {
+            *place = value.to_le_bytes();
         }
         bytes
     }

@@ -44,7 +44,7 @@ impl Clock {
     /// [`Clock::now`] with the wall clock at `physical`.
     fn now_at(&self, physical: u64) -> Epoch {
         let next = |last: u64| if last & !LOGICAL_MASK < physical { physical } else { last + 1 };
-        let before = self.last.fetch_update(Ordering::AcqRel, Ordering::Acquire, |last| Some(next(last)));
+        let before = self.last.try_update(Ordering::AcqRel, Ordering::Acquire, |last| Some(next(last)));
         next(before.unwrap_or_else(|last| last))
     }
 

@@ -39,8 +39,8 @@ pub fn content(place: u64, number: u64, length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length.max(HEADER_BYTES)];
     let (head, rest) = bytes.split_at_mut(HEADER_BYTES);
     let length = head.len() as u64 + rest.len() as u64;
-    for (field, value) in head.chunks_exact_mut(8).zip([number, place, length]) {
-        field.copy_from_slice(&value.to_le_bytes());
+    for (field, value) in head.as_chunks_mut::<8>().0.iter_mut().zip([number, place, length]) {
+        *field = value.to_le_bytes();
     }
     StdRng::seed_from_u64(number ^ place.rotate_left(32) ^ length.rotate_left(17)).fill_bytes(rest);
     bytes

@@ -49,8 +49,8 @@ fn piece_of(number: u64, piece: u64) -> Vec<u8> {
     // Some are larger than a message holds.
     let length = SMALLEST + (piece * 977 + number * 131) % if piece.is_multiple_of(8) { 100_000 } else { 500 };
     let mut bytes = vec![b'A' + number as u8; length as usize];
-    for (place, value) in bytes.chunks_exact_mut(8).zip([number, piece, length]) {
-        place.copy_from_slice(&value.to_le_bytes());
+    for (place, value) in bytes.as_chunks_mut::<8>().0.iter_mut().zip([number, piece, length]) {
+        *place = value.to_le_bytes();
     }
     bytes
 }

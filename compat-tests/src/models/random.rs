@@ -42,8 +42,13 @@ impl Random {
     pub fn extents(&mut self, limit: u64, most: u64) -> Vec<(u64, u64)> {
         let mut cuts: Vec<u64> = (0..2 * (1 + self.below(most))).map(|_| self.below(limit)).collect();
         cuts.sort_unstable();
-        let mut extents: Vec<(u64, u64)> =
-            cuts.chunks_exact(2).filter(|pair| pair[0] < pair[1]).map(|pair| (pair[0], pair[1] - pair[0])).collect();
+        let mut extents: Vec<(u64, u64)> = cuts
+            .as_chunks::<2>()
+            .0
+            .iter()
+            .filter(|pair| pair[0] < pair[1])
+            .map(|pair| (pair[0], pair[1] - pair[0]))
+            .collect();
         if extents.is_empty() {
             extents.push((self.below(limit), 1));
         }

@@ -103,8 +103,8 @@ impl Superblock {
         block[8..12].copy_from_slice(&VERSION.to_le_bytes());
         block[16..32].copy_from_slice(self.uuid.as_bytes());
         let words = [self.device_bytes, self.cluster_bytes, self.clusters, self.table_bytes, self.data_offset];
-        for (slot, word) in block[32..72].chunks_exact_mut(8).zip(words) {
-            slot.copy_from_slice(&word.to_le_bytes());
+        for (slot, word) in block[32..72].as_chunks_mut::<8>().0.iter_mut().zip(words) {
+            *slot = word.to_le_bytes();
         }
         let sum = checksum(CrcAlgorithm::Crc64Nvme, &block[..USED - 8]);
         block[USED - 8..USED].copy_from_slice(&sum.to_le_bytes());

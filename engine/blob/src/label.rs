@@ -129,7 +129,7 @@ impl Label {
         block[32..48].copy_from_slice(self.engine.as_bytes());
         block[48..56].copy_from_slice(&self.generation.to_le_bytes());
         let Roles { data, wal, meta } = self.roles;
-        for (field, targets) in block[ROLES..SYSTEM].chunks_exact_mut(8).zip([data, wal, meta]) {
+        for (field, targets) in block[ROLES..SYSTEM].as_chunks_mut::<8>().0.iter_mut().zip([data, wal, meta]) {
             field[..4].copy_from_slice(&targets.first.to_le_bytes());
             field[4..].copy_from_slice(&targets.step.to_le_bytes());
         }

@@ -707,7 +707,7 @@ fn killed_child() {
     let Some(path) = std::env::var_os("BLOB_CHILD") else { return };
     let device = Device::open(path.as_ref()).unwrap();
     let ring = new_ring(8).unwrap();
-    for turn in 0u32.. {
+    for turn in 0..u32::MAX {
         let id = id(7, turn % 12);
         device.delete_blob(id).unwrap();
         device.create_blob(id, 2 * MIB).unwrap();

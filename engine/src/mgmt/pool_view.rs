@@ -66,7 +66,7 @@ pub async fn query(
         active_targets: in_service,
         unmeasured_targets: space.as_ref().map_or(0, |space| in_service.saturating_sub(space.targets)),
         disabled_targets: total - in_service,
-        rebuild: Some(rebuild).filter(|_| asks(ASK_REBUILD)),
+        rebuild: asks(ASK_REBUILD).then_some(rebuild),
         mem_file_bytes: in_memory(&pool, space.as_ref().map_or(0, |space| space.sum[0].total))?,
         md_on_ssd_active: service.node.has_md_on_ssd(),
         tier_stats: space.as_ref().map(tier_stats).unwrap_or_default(),

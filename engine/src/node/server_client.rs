@@ -102,14 +102,14 @@ impl Caller {
             match client.call(method, body.to_vec()) {
                 Err(error) if error.code() == Der::UNREACH => {}
                 outcome => {
-                    self.connection = Some(client).filter(|_| !is_broken(&outcome));
+                    self.connection = (!is_broken(&outcome)).then_some(client);
                     return outcome;
                 }
             }
         }
         let mut client = self.connect()?;
         let outcome = client.call(method, body.to_vec());
-        self.connection = Some(client).filter(|_| !is_broken(&outcome));
+        self.connection = (!is_broken(&outcome)).then_some(client);
         outcome
     }
 

@@ -128,8 +128,8 @@ impl Step {
         for (index, value) in words.into_iter().enumerate() {
             set_word(&mut all, index * 8, value);
         }
-        for (slot, number) in all[NUMBERS..].chunks_exact_mut(4).zip(&self.numbers) {
-            slot.copy_from_slice(&number.to_le_bytes());
+        for (slot, number) in all[NUMBERS..].as_chunks_mut::<4>().0.iter_mut().zip(&self.numbers) {
+            *slot = number.to_le_bytes();
         }
         let sum = xxh3_64(&all[..BLOCK_LEN - 8]);
         set_word(&mut all, BLOCK_LEN - 8, sum);

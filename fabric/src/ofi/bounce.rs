@@ -102,7 +102,7 @@ impl BouncePool {
     pub(crate) fn quarantine(&self, buffer: Bounce) {
         let Bounce { registration, pages } = buffer;
         // The shm provider never ends a write to an unknown key. A registration that pins no pages costs nothing to keep.
-        let registration = Some(registration).filter(|_| !self.domain.wants(lf::LF_MR_ALLOCATED));
+        let registration = (!self.domain.wants(lf::LF_MR_ALLOCATED)).then_some(registration);
         // SAFETY: our own mapping, whose content nobody needs.
         unsafe { libc::madvise(pages.start.as_ptr().cast(), pages.len, libc::MADV_DONTNEED) };
         let mut quarantined = self.quarantined.borrow_mut();

@@ -40,7 +40,7 @@ export! { Errno;
 export! { Errno;
     fn dfs_fini() -> c_int {
         guard(|| {
-            let before = INITIALISED.fetch_update(Ordering::AcqRel, Ordering::Acquire, |count| count.checked_sub(1));
+            let before = INITIALISED.try_update(Ordering::AcqRel, Ordering::Acquire, |count| count.checked_sub(1));
             before.map_err(|_| Errno(libc::EINVAL))?;
             Ok(daos_api::fini()?)
         })
@@ -383,8 +383,7 @@ export! { Errno;
 }
 
 fn put_handle(users: &AtomicU32, same: bool) -> Result<()> {
-    let returned =
-        same && users.fetch_update(Ordering::AcqRel, Ordering::Acquire, |count| count.checked_sub(1)).is_ok();
+    let returned = same && users.try_update(Ordering::AcqRel, Ordering::Acquire, |count| count.checked_sub(1)).is_ok();
     if returned { Ok(()) } else { Errno::err(libc::EINVAL) }
 }
 

@@ -103,7 +103,9 @@ impl Fault {
             Fault::IsolatedButForOne => {
                 ranks[1..ranks.len() - 1].iter().for_each(|other| world.break_link(rank, *other))
             }
-            Fault::TwoBrokenLinks => ranks.chunks_exact(2).take(2).for_each(|pair| world.break_link(pair[0], pair[1])),
+            Fault::TwoBrokenLinks => {
+                ranks.as_chunks::<2>().0.iter().take(2).for_each(|pair| world.break_link(pair[0], pair[1]))
+            }
             Fault::HalfLost => {
                 let replicas = world.replicas(POOL);
                 ranks.sort_by_key(|rank| replicas.contains(rank));

@@ -113,8 +113,9 @@ impl Array {
         }
         let array = Array::with_attributes(object, cell_bytes, chunk_cells)?;
         let mut metadata = [0u8; METADATA_BYTES];
-        for (place, value) in metadata.chunks_exact_mut(8).zip([METADATA_MAGIC, cell_bytes, chunk_cells]) {
-            place.copy_from_slice(&value.to_le_bytes());
+        for (place, value) in metadata.as_chunks_mut::<8>().0.iter_mut().zip([METADATA_MAGIC, cell_bytes, chunk_cells])
+        {
+            *place = value.to_le_bytes();
         }
         let memory = [UserMemory::of_buffer(&mut metadata)];
         let (conditions, dkey) = (flags::COND_DKEY_INSERT | flags::COND_AKEY_INSERT, dkey_of(0));

@@ -44,7 +44,7 @@ impl<'a> Lists<'a> {
         let mut akeys: [(&[u8], _); 1] = [(b"list", FetchValue::Single { room: &mut bytes, size: 0 })];
         self.object.fetch(tx, 0, &dkey(key), &mut akeys)?;
         let size = if let FetchValue::Single { size, .. } = akeys[0].1 { size } else { 0 };
-        let words = bytes[..size].chunks_exact(8).map(|word| word.try_into().map_or(0, u64::from_le_bytes));
+        let words = bytes[..size].as_chunks::<8>().0.iter().map(|word| u64::from_le_bytes(*word));
         Ok(words.collect())
     }
 

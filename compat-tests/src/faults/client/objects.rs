@@ -86,8 +86,8 @@ impl<'a> Objects<'a> {
     /// Compares what a read has found.
     fn compare(&mut self, row: Row, read: &Read) {
         let value = (value_place(row), place_of(row, None), &read.value[..]);
-        let cells = read.cells.chunks_exact(CELL_BYTES).enumerate();
-        let cells = cells.map(|(cell, bytes)| (cell_place(row, cell), place_of(row, Some(cell)), bytes));
+        let cells = read.cells.as_chunks::<CELL_BYTES>().0.iter().enumerate();
+        let cells = cells.map(|(cell, bytes)| (cell_place(row, cell), place_of(row, Some(cell)), &bytes[..]));
         for (place, hash, bytes) in std::iter::once(value).chain(cells) {
             if let Err(error) = state_of(&place, hash, bytes).and_then(|state| self.ledger.check(&place, state)) {
                 let object = &self.objects[row.0];

@@ -52,7 +52,7 @@ pub(crate) fn is_started() -> bool {
 /// Zeroed memory, if SPDK runs and the budget has room.
 pub(crate) fn allocate(bytes: usize) -> Option<NonNull<u8>> {
     let cost = bytes + OVERHEAD_BYTES;
-    BUDGET_LEFT.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(cost)).ok()?;
+    BUDGET_LEFT.try_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(cost)).ok()?;
     let memory = allocate_unbudgeted(bytes);
     if memory.is_none() {
         BUDGET_LEFT.fetch_add(cost, Ordering::AcqRel);

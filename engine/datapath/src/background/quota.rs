@@ -234,7 +234,7 @@ pub async fn report(target: &Rc<Target>, request: TargetUsageRequest) -> Result<
         used = match limited.used().await {
             Err(error) if error.code() == Der::INPROGRESS => None,
             // What was removed is yet to be freed, so the writer tries again.
-            outcome => Some(outcome?).filter(|_| !may_free_more),
+            outcome => (!may_free_more).then_some(outcome?),
         };
         used.into_iter().for_each(|used| limited.allowance.lower_to(used));
         is_claiming = limited.allowance.is_claiming();

@@ -53,7 +53,7 @@ impl Clock {
     pub fn now(&self) -> Epoch {
         let physical = self.time().unwrap_or(0) & !LOGICAL_MASK;
         let next = |last: Epoch| physical.max(last + 1);
-        next(self.last.fetch_update(AcqRel, Acquire, |last| Some(next(last))).unwrap_or_else(|last| last))
+        next(self.last.try_update(AcqRel, Acquire, |last| Some(next(last))).unwrap_or_else(|last| last))
     }
 
     /// Makes the clock later than the epoch of a request.

@@ -96,7 +96,7 @@ pub(crate) fn check_request(opcode: u16) -> Result<()> {
     };
     if PLACE.load(Ordering::Acquire) != REFUSE_NTH
         || !Opcode::from_number(opcode).is_some_and(counts)
-        || TIMES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1)) != Ok(1)
+        || TIMES.try_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1)) != Ok(1)
     {
         return Ok(());
     }
@@ -116,5 +116,5 @@ pub fn strikes(id: u64) -> bool {
     if place & (ONCE | SOME) == 0 {
         return true;
     }
-    TIMES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1)).is_ok()
+    TIMES.try_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1)).is_ok()
 }

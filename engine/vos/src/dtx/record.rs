@@ -235,7 +235,7 @@ impl DtxRecord {
     /// The space that it holds.
     pub(crate) fn promise(&self, mem: &impl Mem) -> Result<Promise> {
         let (mut promise, mut next_virtual) = (Promise::default(), 0);
-        for run in self.tail(mem)?.runs.chunks_exact(RUN_BYTES) {
+        for run in self.tail(mem)?.runs.as_chunks::<RUN_BYTES>().0 {
             let (unit, units) = (word(run, 0), word(run, 8) & !KIND);
             match word(run, 8) & KIND {
                 0 => promise.room.push(Run { tier: Tier::Arena, unit, units }),

@@ -164,7 +164,7 @@ impl Insertion<'_> {
     }
 
     fn put_all(&mut self, tx: &mut Tx<'_>, dkey: &mut Dkey, view: View, iods: &[Iod]) -> Result<()> {
-        let view = Some(dkey.punches.narrow(tx, view)?).filter(|_| self.origin == Origin::Client);
+        let view = (self.origin == Origin::Client).then_some(dkey.punches.narrow(tx, view)?);
         iods.iter().try_for_each(|iod| {
             dkey.upsert_akey(tx, &iod.akey, |tx, akey| {
                 check_akey(tx, tx.format(), akey, view, iod)?;

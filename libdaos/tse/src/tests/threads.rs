@@ -140,7 +140,7 @@ fn work(seed: u64, all: &Mutex<Vec<&'static Record>>, left: &AtomicUsize) {
     loop {
         let idle = SCHEDULERS.lock().unwrap().clone().iter().all(|scheduler| scheduler.is_idle());
         match rng.random_range(0..3) {
-            0 if left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() => {
+            0 if left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() => {
                 let others = all.lock().unwrap().clone();
                 let made = create(&mut rng, &others);
                 all.lock().unwrap().push(made);

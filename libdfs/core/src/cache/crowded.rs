@@ -25,7 +25,7 @@ impl Crowded {
 
     /// Whether the next file of a directory is to be spread.
     pub(crate) fn spreads_next(&self, directory: ObjectId) -> bool {
-        self.left(directory).fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
+        self.left(directory).try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 
     fn left(&self, directory: ObjectId) -> &AtomicU16 {

@@ -147,7 +147,7 @@ fn join(fd: i32, key: u64) -> Option<Session> {
     let mut found = 0u64;
     // SAFETY: the buffer has these eight bytes.
     let read = unsafe { raw::call(libc::SYS_pread64, [fd as u64, raw::address(&raw mut found), 8, 0, 0, 0]) };
-    Some(Session { fd, tables: map(Some(fd).filter(|_| read == 8 && found == key)?).ok()? })
+    Some(Session { fd, tables: map((read == 8 && found == key).then_some(fd)?).ok()? })
 }
 
 fn create(key: u64) -> Result<Session, String> {

@@ -126,7 +126,14 @@ impl WriteCall {
             Source::Vector { address, count } => self.read(&[Buffer { address, bytes: count * 2 * WORD_BYTES }])?,
         };
         let words: Vec<u64> = vector.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect();
-        Some(words.chunks_exact(2).map(|iovec| Buffer { address: iovec[0], bytes: iovec[1] as usize }).collect())
+        Some(
+            words
+                .as_chunks::<2>()
+                .0
+                .iter()
+                .map(|iovec| Buffer { address: iovec[0], bytes: iovec[1] as usize })
+                .collect(),
+        )
     }
 
     /// Copies memory of the program. That may fault pages in from this mount.

@@ -26,7 +26,7 @@ impl InFlight {
             self.ended.wait_while(locked(&self.ranges), |all| all.len() >= OF_FILE_MAX || all.iter().any(overlaps));
         let mut ranges = waited.unwrap_or_else(PoisonError::into_inner);
         let fits = OF_MOUNT
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| (count < OF_MOUNT_MAX).then_some(count + 1))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |count| (count < OF_MOUNT_MAX).then_some(count + 1))
             .is_ok();
         ranges.extend(fits.then(|| range.clone()));
         fits
