@@ -102,14 +102,14 @@ fn read(path: &Path) -> Result<Library, String> {
     if let Some((entries, link)) = sections.dynamic(endian, &*bytes).map_err(|e| complain(&e))? {
         let strings = sections.strings(endian, &*bytes, link).map_err(|e| complain(&e))?;
         for entry in entries {
-            let tag = entry.tag32(endian);
-            if !matches!(tag, Some(elf::DT_SONAME | elf::DT_NEEDED)) {
+            let tag = entry.tag(endian);
+            if !matches!(tag, elf::DT_SONAME | elf::DT_NEEDED) {
                 continue;
             }
             let name = entry.string(endian, strings).map_err(|e| complain(&e))?;
             let name = String::from_utf8_lossy(name).into_owned();
             match tag {
-                Some(elf::DT_SONAME) => soname = Some(name),
+                elf::DT_SONAME => soname = Some(name),
                 _ => needs.push(name),
             }
         }

@@ -84,5 +84,7 @@ fn load(file: &OsStr) -> Result<Library, String> {
     settings::for_all();
     // SAFETY: a libfabric, whose functions are as its headers say. Later releases only add fields, at the ends of structures that
     // the library allocates itself.
-    unsafe { Library::new(file) }.map_err(|error| error.to_string())
+    let loaded = unsafe { Library::new(file) };
+    // The loader's own message is the source.
+    loaded.map_err(|error| std::error::Error::source(&error).unwrap_or(&error).to_string())
 }

@@ -16,7 +16,7 @@ use crate::message::Message;
 use crate::random::random_u64;
 use crate::types::Request;
 use daos_common::{Der, Result};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::cell::{Cell, RefCell};
 

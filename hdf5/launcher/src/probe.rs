@@ -16,7 +16,7 @@ pub fn run(connector: &Path, pool: Option<&str>) -> Result<ExitCode, String> {
     // SAFETY: these are the functions' signatures, and the connector is the library that the user has named.
     let library = unsafe {
         function::<extern "C" fn() -> *const c_void>(&Library::this(), "H5PLget_plugin_info")?();
-        let library = Library::new(connector).map_err(|error| error.to_string())?;
+        let library = Library::new(connector).map_err(|error| reason(&error))?;
         let is_registered: Symbol<unsafe extern "C" fn(*const c_char) -> c_int> =
             function(&library, "H5VLis_connector_registered_by_name")?;
         if is_registered(c"daos".as_ptr()) <= 0 {
@@ -71,5 +71,11 @@ fn connect(library: &Library, pool: &str) -> Result<(), String> {
 /// `T` is the function's type.
 unsafe fn function<T>(library: &Library, name: &str) -> Result<Symbol<T>, String> {
     // SAFETY: the caller's promise.
-    unsafe { library.get(name.as_bytes()) }.map_err(|error| format!("the connector can't be checked: {error}"))
+    unsafe { library.get(name.as_bytes()) }
+        .map_err(|error| format!("the connector can't be checked: {}", reason(&error)))
+}
+
+/// The loader's own message, which names the file or the symbol.
+fn reason(error: &libloading::Error) -> String {
+    std::error::Error::source(error).unwrap_or(error).to_string()
 }

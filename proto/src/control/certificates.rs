@@ -172,8 +172,7 @@ pub fn component_of(certificate: &CertificateDer<'_>) -> Option<Component> {
 
 fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = x509_cert::Certificate::from_der(certificate).ok()?;
-    let subject = certificate.tbs_certificate.subject;
-    let name = subject.0.iter().flat_map(|names| names.0.iter()).find(|name| name.oid == COMMON_NAME)?;
+    let name = certificate.tbs_certificate().subject().iter().find(|name| name.oid == COMMON_NAME)?;
     String::from_utf8(name.value.value().to_vec()).ok()
 }
 

@@ -27,7 +27,7 @@ pub fn of_trusted(file: &Path, now: SystemTime) -> Option<Condition> {
 fn ends(file: &Path) -> Vec<DateTime> {
     let all = std::fs::read(file).ok().and_then(|pem| certificates_in(&pem).ok()).unwrap_or_default();
     let parsed = all.iter().filter_map(|der| x509_cert::Certificate::from_der(der).ok());
-    parsed.map(|it| it.tbs_certificate.validity.not_after.to_date_time()).collect()
+    parsed.map(|it| it.tbs_certificate().validity().not_after.to_date_time()).collect()
 }
 
 fn judge(file: &Path, end: Option<DateTime>, now: SystemTime) -> Option<Condition> {

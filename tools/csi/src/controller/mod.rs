@@ -286,7 +286,8 @@ fn label_of(name: &str) -> Answer<String> {
         )));
     }
     let fits = name.len() + UNFINISHED.len() <= LABEL_BYTES_MAX && !name.ends_with(UNFINISHED);
-    Ok(if fits && check_label(name).is_ok() { name.into() } else { format!("csi-{:x}", Sha256::digest(name)) })
+    let digest = || Sha256::digest(name).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    Ok(if fits && check_label(name).is_ok() { name.into() } else { format!("csi-{}", digest()) })
 }
 
 fn copies_of(attributes: &BTreeMap<String, String>) -> Answer<i64> {

@@ -138,7 +138,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<Character> {
 
 fn user_attributes(table: &hdf5_reader::Dataset) -> Result<Vec<(String, Vec<u8>)>> {
     let wrong = || unreadable(format!("{ATTRIBUTES} is no table of names and values"));
-    let Datatype::Compound { size: size @ 1.., fields } = table.dtype() else { return Err(wrong()) };
+    let hdf5_reader::Datatype::Compound { size: size @ 1.., fields } = table.dtype() else { return Err(wrong()) };
     if table.raw_byte_len().map_err(unreadable)? as u64 > super::FILE_BYTES_MAX {
         return Err(wrong());
     }
