@@ -11,7 +11,7 @@ pub(crate) const VERSION: u8 = 1;
 /// # Panics
 /// If postcard can't encode its type.
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, vec![VERSION]).expect("every value of this crate is encodable")
+    postcard::to_vec(&(VERSION, value)).expect("every value of this crate is encodable")
 }
 
 /// Decodes it.

@@ -11,7 +11,9 @@
 
 use super::error::{Der, Error, Result};
 use postcard::de_flavors::{Flavor, Slice};
+use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 use serde::{Deserialize, Serialize};
+use std::convert::Infallible;
 
 /// Version of the records that this build writes. Raise it when a stored type grows.
 pub const VERSION: u16 = 15;
@@ -34,7 +36,7 @@ pub fn encode<T: Serialize>(record: &T) -> Result<Vec<u8>> {
     let record = &(VERSION as u8, record);
     postcard::to_slice(record, &mut usual)
         .map(|used| used.to_vec())
-        .or_else(|_| postcard::to_extend(record, Vec::new()))
+        .or_else(|_| postcard::to_vec(record))
         .map_err(|error| Der::MISC.err(format!("record not encodable: {error}")))
 }
 
@@ -68,7 +70,10 @@ pub fn decode_versioned<'a, T: Deserialize<'a>, End: Deserialize<'a>>(
     let is_older = *version < own as u8;
     let flavor = Grows { bytes: Slice::new(bytes), zeros: if is_older { GROWN_MAX_BYTES } else { 0 } };
     let mut deserializer = postcard::Deserializer::from_flavor(flavor);
-    let (body, _) = <(T, End)>::deserialize(&mut deserializer).map_err(|error| bad(&error))?;
+    let (body, _) = <(T, End)>::deserialize(&mut deserializer).map_err(|error| match error {
+        DeserializerError::Decode(DecodeError::Pop(UnexpectedEnd)) => bad(&"it is cut short"),
+        error => bad(&error),
+    })?;
     match deserializer.finalize().map_err(|error| bad(&error))?.len() {
         0 => Ok(body),
         rest if *version > own as u8 && rest <= GROWN_MAX_BYTES => Ok(body),
@@ -84,10 +89,11 @@ struct Grows<'a> {
 
 impl<'a> Flavor<'a> for Grows<'a> {
     type Remainder = &'a [u8];
-    type Source = &'a [u8];
+    type PopError = UnexpectedEnd;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn pop(&mut self) -> postcard::Result<u8> {
+    fn pop(&mut self) -> Result<u8, UnexpectedEnd> {
         self.bytes.pop().or_else(|at_end| {
             self.zeros = self.zeros.checked_sub(1).ok_or(at_end)?;
             Ok(0)
@@ -99,11 +105,11 @@ impl<'a> Flavor<'a> for Grows<'a> {
     }
 
     #[inline]
-    fn try_take_n(&mut self, count: usize) -> postcard::Result<&'a [u8]> {
+    fn try_take_n(&mut self, count: usize) -> Result<&'a [u8], UnexpectedEnd> {
         self.bytes.try_take_n(count)
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         self.bytes.finalize()
     }
 }

@@ -16,9 +16,11 @@
 
 use daos_common::stored::{decode_as, decode_versioned};
 use daos_common::{Der, Error, Result};
-use postcard::ser_flavors;
+use postcard::SerializerError;
+use postcard::ser_flavors::{Flavor, Slice};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
+use std::convert::Infallible;
 
 /// Version of the data-plane protocol.
 pub const VERSION: u16 = 26 + cfg!(feature = "next") as u16;
@@ -59,7 +61,7 @@ pub type ShortBody = SmallVec<[u8; 32]>;
 /// As [`encode`].
 pub fn encode_short<T: Serialize>(body: &T) -> Result<ShortBody> {
     let mut room = [0; _];
-    match encode_into(ser_flavors::Slice::new(&mut room), body).map(|used| used.len()) {
+    match encode_into(Slice::new(&mut room), body).map(|used| used.len()) {
         Ok(len) => Ok(ShortBody::from_buf_and_len(room, len)),
         Err(_) => encode(body).map(ShortBody::from_vec),
     }
@@ -70,64 +72,46 @@ pub fn encode_short<T: Serialize>(body: &T) -> Result<ShortBody> {
 /// # Errors
 /// As [`encode`].
 pub fn encode_behind<T: Serialize>(before: Vec<u8>, value: &T) -> Result<Vec<u8>> {
-    encode_into(Behind(before), value).map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))
+    encode_into(before, value).map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))
 }
 
+/// What encoding into a flavor of postcard gives.
+type Encoded<F> = Result<<F as Flavor>::Output, SerializerError<<F as Flavor>::PushError, Infallible>>;
+
 /// Appends a field of a body.
-pub(crate) fn append<T: Serialize>(before: Vec<u8>, field: &T) -> postcard::Result<Vec<u8>> {
-    postcard::serialize_with_flavor(field, ByteWise(Behind(before)))
+pub(crate) fn append<T: Serialize>(before: Vec<u8>, field: &T) -> Encoded<Vec<u8>> {
+    postcard::serialize_with_flavor(field, ByteWise(before))
 }
 
 // Within a handler of requests, the compiler has worked out hundreds of addresses for this ahead of every request.
 #[inline(never)]
-fn encode_into<T: Serialize, F: ser_flavors::Flavor>(bytes: F, value: &T) -> postcard::Result<F::Output> {
+fn encode_into<T: Serialize, F: Flavor<FinalizeError = Infallible>>(bytes: F, value: &T) -> Encoded<F> {
     postcard::serialize_with_flavor(&(VERSION as u8, value, Grown::default()), ByteWise(bytes))
 }
 
 /// Most numbers are one byte, which is stored without a call to copy it.
 struct ByteWise<F>(F);
 
-impl<F: ser_flavors::Flavor> ser_flavors::Flavor for ByteWise<F> {
+impl<F: Flavor> Flavor for ByteWise<F> {
     type Output = F::Output;
+    type PushError = F::PushError;
+    type FinalizeError = F::FinalizeError;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), F::PushError> {
         self.0.try_push(byte)
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), F::PushError> {
         match bytes {
             [byte] => self.0.try_push(*byte),
             _ => self.0.try_extend(bytes),
         }
     }
 
-    fn finalize(self) -> postcard::Result<F::Output> {
+    fn finalize(self) -> Result<F::Output, F::FinalizeError> {
         self.0.finalize()
-    }
-}
-
-/// Bytes that a body is put behind. By `Extend` each byte would cost as much as a field does here.
-struct Behind(Vec<u8>);
-
-impl ser_flavors::Flavor for Behind {
-    type Output = Vec<u8>;
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
-        Ok(self.0)
     }
 }
 

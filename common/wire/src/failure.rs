@@ -48,7 +48,7 @@ mod tests {
         }
         let heard_by_older: String = decode_as::<_, ()>(21, &encode_error(&quota)).unwrap();
         assert!(heard_by_older.contains(QUOTA_EXCEEDED));
-        let sent_by_older = postcard::to_stdvec(&(21u8, heard_by_older)).unwrap();
+        let sent_by_older = postcard::to_vec(&(21u8, heard_by_older)).unwrap();
         assert_eq!(decode_error(Der::NOSPACE, &sent_by_older), Some(quota));
         assert_eq!(decode_error(Der::NOSPACE, &[]), None);
     }

@@ -214,8 +214,7 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// `CANCELED`: a pipe is broken; what the output answers.
     pub fn write(&mut self, frame: &Frame, data: &[u8]) -> Result<()> {
-        let body =
-            postcard::to_stdvec(frame).map_err(|error| Der::MISC.err(format!("frame not encodable: {error}")))?;
+        let body = postcard::to_vec(frame).map_err(|error| Der::MISC.err(format!("frame not encodable: {error}")))?;
         let lengths = [body.len() as u64, data.len() as u64].map(u64::to_le_bytes);
         let sums = [lengths.as_flattened(), &body, data].map(|part| {
             self.sum = xxh3_64_with_seed(part, self.sum);
@@ -446,7 +445,7 @@ impl Token {
     /// # Errors
     /// Never in practice.
     pub fn to_text(&self) -> Result<String> {
-        let mut bytes = postcard::to_stdvec(self).map_err(|error| Der::MISC.err(format!("token: {error}")))?;
+        let mut bytes = postcard::to_vec(self).map_err(|error| Der::MISC.err(format!("token: {error}")))?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         Ok(format!("{VERSION}-{}", hex::encode(&bytes)))
     }
