@@ -34,7 +34,9 @@ pub struct Transport {
 /// # Errors
 /// `INVAL` naming file, line, key, and what was expected.
 pub fn parse<T: DeserializeOwned>(text: &str, path: &Path) -> Result<T> {
-    serde_saphyr::from_str(text).map_err(|error| explain(&error, text, path))
+    // Templates quote all values: `port: "10001"` is a number.
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true, reject_tagged_field_names: false };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| explain(&error, text, path))
 }
 
 /// An `INVAL` error at line `line` (0: unknown) of `path`.
@@ -179,6 +181,15 @@ mod tests {
 
     fn refusal(text: &str) -> String {
         parse::<File>(text, Path::new("a.yml")).unwrap_err().message().to_string()
+    }
+
+    /// Aim: a number or a switch in quotes is read as earlier releases read it.
+    #[test]
+    fn quoted_values_are_read() {
+        let text = "port: \"7\"\ntransport_config:\n  allow_insecure: 'true'\n";
+        let file: File = parse(text, Path::new("a.yml")).unwrap();
+        assert_eq!(file.port.unwrap().value, 7);
+        assert!(file.transport_config.unwrap().allow_insecure.unwrap().value);
     }
 
     /// Aim: each kind of mistake is named with file, line, key and what was expected.

@@ -101,7 +101,9 @@ pub(crate) fn parse(text: &str) -> Result<Config, String> {
     if text.trim().is_empty() {
         return Ok(Config::default());
     }
-    let config: Config = serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?;
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let config: Config =
+        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.without_snippet().to_string())?;
     for fault in config.fault_config.iter().flatten() {
         let in_range = u32::try_from(fault.id).is_ok()
             && [fault.probability_x, fault.probability_y, fault.interval].iter().all(|n| u32::try_from(*n).is_ok())
