@@ -266,8 +266,7 @@ fn raise_readahead(connection: u32, bytes: u32) -> std::io::Result<()> {
 
 fn config(options: &Options, is_writable: bool) -> Result<Config> {
     let mut config = Config::default();
-    // `MountOption::Subtype` reaches the kernel only through fusermount3, not when root mounts.
-    let subtype = MountOption::CUSTOM("subtype=daos".into());
+    let subtype = MountOption::Subtype("daos".into());
     config.mount_options = vec![MountOption::FSName(options.source()), subtype, MountOption::DefaultPermissions];
     if !is_writable {
         config.mount_options.push(MountOption::RO);

@@ -2,7 +2,7 @@
 
 use daos_dfs::layout::entry::Time;
 use daos_dfs::ops::attr::Stat;
-use fuser::{FileAttr, FileType, INodeNo};
+use fuser::{FileAttr, FileType, INodeNo, Mode};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Largest read or write that the kernel sends.
@@ -44,6 +44,20 @@ pub fn file_type(mode: u32) -> FileType {
         libc::S_IFBLK => FileType::BlockDevice,
         _ => FileType::RegularFile,
     }
+}
+
+/// The mode of a new file, with its type.
+pub fn mode(kind: FileType, permissions: Mode) -> u32 {
+    let kind = match kind {
+        FileType::Directory => libc::S_IFDIR,
+        FileType::Symlink => libc::S_IFLNK,
+        FileType::NamedPipe => libc::S_IFIFO,
+        FileType::Socket => libc::S_IFSOCK,
+        FileType::CharDevice => libc::S_IFCHR,
+        FileType::BlockDevice => libc::S_IFBLK,
+        FileType::RegularFile => libc::S_IFREG,
+    };
+    kind | u32::from(permissions.bits())
 }
 
 /// Times before 1970 are stored as negative seconds in two's complement.

@@ -1,4 +1,4 @@
-//! Whether a thread that waits for a lock or for the servers has been given a signal. `fuser` doesn't pass `FUSE_INTERRUPT` on, so `/proc` is read.
+//! Whether a thread that waits for a lock or for the servers has been given a signal. It is read from `/proc`.
 //!
 //! The kernel turns EINTR for a lock into ERESTARTSYS, which only the delivery of a signal undoes: any other thread would return errno
 //! 512. A signal for a process is given to one of its threads, and `/proc` doesn't say which. So the answer is yes only where the

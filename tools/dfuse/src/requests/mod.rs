@@ -1,7 +1,6 @@
 //! FUSE requests: what each waits for, on which thread it runs, and its reply.
 
 pub mod answers;
-pub mod lock_flags;
 pub mod locking;
 pub mod names;
 pub mod open_files;

@@ -22,7 +22,6 @@ use crate::ops::readdir::{self, Name};
 use crate::ops::snapshots;
 use crate::ops::tree::Content;
 use crate::requests::answers::{Answers, CATALOG_TIME, Caller, GENERATION, generation, ids};
-use crate::requests::lock_flags::is_flock;
 use crate::requests::locking::{self, Wish};
 use crate::requests::names;
 use crate::requests::open_files;
@@ -36,16 +35,17 @@ use daos_dfs::ops::locks::Lock;
 use daos_dfs::ops::size;
 use daos_dfs::ops::space::PoolSpace;
 use fuser::{
-    Errno, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenFlags,
-    Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry,
-    ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, InitFlags, IoctlFlags, KernelConfig,
+    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCopyFileRange, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen,
+    ReplyStatfs, ReplyWrite, ReplyXattr, Request, SecurityContext, SetAttr, Whence, WriteFlags, XattrFlags,
 };
 use std::ffi::OsStr;
 use std::io::Result as IoResult;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// Requests that the kernel sends ahead of programs.
 const BACKGROUND: u16 = 64;
@@ -114,7 +114,7 @@ impl Filesystem for Service {
         Ok(())
     }
 
-    fn destroy(&mut self) {
+    fn destroy(&self) {
         self.answers.write_back.stop();
         readahead::finish();
     }
@@ -159,21 +159,13 @@ impl Filesystem for Service {
         &self,
         request: &Request,
         number: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         handle: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<fuser::BsdFileFlags>,
         drop_privileges: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { mode, uid, gid, size, atime, mtime, .. } = changes;
+        let mode = mode.map(|mode| mode.bits().into());
         let spare = if size.is_some() { self.answers.threads.for_pages() } else { &self.answers.threads };
         let wanted = setattr::Wanted { mode, uid, gid, size, atime, mtime, handle, drop_privileges };
         self.serve_by(spare, request, move |own, caller| setattr::answer(own, caller, number, wanted, reply));
@@ -197,15 +189,26 @@ impl Filesystem for Service {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         device: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
-            own.reply_entry(own.make((caller, parent), &name, (mode, umask), owner, Content::Device(device)), reply);
+            own.reply_entry(
+                own.make(
+                    (caller, parent),
+                    &name,
+                    (convert::mode(kind, mode), umask.bits().into()),
+                    owner,
+                    Content::Device(device),
+                ),
+                reply,
+            );
         });
     }
 
@@ -214,9 +217,10 @@ impl Filesystem for Service {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let name = name.as_bytes().to_vec();
@@ -234,7 +238,7 @@ impl Filesystem for Service {
                 own.make(
                     (caller, parent),
                     &name,
-                    (libc::S_IFDIR | (mode & !libc::S_IFMT), umask),
+                    (convert::mode(FileType::Directory, mode), umask.bits().into()),
                     owner,
                     Content::None,
                 ),
@@ -250,6 +254,7 @@ impl Filesystem for Service {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let name = name.as_bytes().to_vec();
@@ -327,18 +332,20 @@ impl Filesystem for Service {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        OpenFlags(flags): OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
             answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory_to_fill(caller.thread, parent.0));
-            let mode = answered!(reply, files::without_umask(&parent, mode, umask));
+            let mode = convert::mode(FileType::RegularFile, mode);
+            let mode = answered!(reply, files::without_umask(&parent, mode, umask.bits().into()));
             let create = || files::create(&own.tree, caller.thread, (&parent, &name), (mode, flags), ids(owner));
             let deferred = own.deferring().create(&parent, &name, mode, flags, ids(owner));
             let inode = answered!(reply, deferred.map_or_else(create, Ok));
@@ -350,17 +357,19 @@ impl Filesystem for Service {
         &self,
         request: &Request,
         parent: INodeNo,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        OpenFlags(flags): OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         self.serve(request, move |own, caller| {
             answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
-            let mode = answered!(reply, files::without_umask(&parent, mode, umask));
+            let mode = convert::mode(FileType::RegularFile, mode);
+            let mode = answered!(reply, files::without_umask(&parent, mode, umask.bits().into()));
             let inode = answered!(reply, own.tree.make_unnamed(&parent, mode, ids(owner)));
             // The kernel takes one link away itself.
             inode.known().stat.links = 1;
@@ -500,7 +509,7 @@ impl Filesystem for Service {
                 };
                 let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
                 let generation = it.inode.map_or(GENERATION, |inode| generation(inode));
-                !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, generation)
+                !reply.add(it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, generation)
             };
             let listed = match own.in_catalog(number) {
                 Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
@@ -563,8 +572,9 @@ impl Filesystem for Service {
         number: INodeNo,
         name: &OsStr,
         value: &[u8],
-        how: i32,
+        how: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
         let name = name.as_bytes().to_vec();
@@ -572,7 +582,7 @@ impl Filesystem for Service {
         self.serve(request, move |own, caller| {
             answered!(reply, own.admit(caller, number, Use::Write));
             let inode = answered!(reply, own.tree.inode_to_change(number.0));
-            answered!(reply, files::set_xattr(caller.thread, caller.uid == Some(0), &inode, &name, &value, how));
+            answered!(reply, files::set_xattr(caller.thread, caller.uid == Some(0), &inode, &name, &value, how.bits()));
             reply.ok();
         });
     }
@@ -624,23 +634,22 @@ impl Filesystem for Service {
         owner: LockOwner,
         start: u64,
         end: u64,
-        kind: i32,
-        pid: u32,
+        kind: LockType,
         reply: ReplyLock,
     ) {
         self.serve(request, move |own, _| {
             let inode = answered!(reply, own.tree.inode(number.0));
             if inode.volume.is_view() {
-                return reply.locked(start, end, libc::F_UNLCK, 0);
+                return reply.locked(start, end, LockType::Unlock, 0);
             }
-            match answered!(reply, own.desk.blocker(&inode, &lock(owner, (start, end), kind, pid))) {
+            match answered!(reply, own.desk.blocker(&inode, &lock(owner, (start, end), kind, 0))) {
                 Some(found) => {
-                    let kind = if found.lock.exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+                    let kind = if found.lock.exclusive { LockType::Write } else { LockType::Read };
                     // The number of a process elsewhere would name another one here.
                     let pid = if found.ours { found.lock.pid } else { 0 };
                     reply.locked(found.lock.first, found.lock.last.min(i64::MAX as u64), kind, pid);
                 }
-                None => reply.locked(start, end, libc::F_UNLCK, 0),
+                None => reply.locked(start, end, LockType::Unlock, 0),
             }
         });
     }
@@ -653,25 +662,39 @@ impl Filesystem for Service {
         owner: LockOwner,
         start: u64,
         end: u64,
-        kind: i32,
+        kind: LockType,
         pid: u32,
         wait: bool,
         reply: ReplyEmpty,
     ) {
-        let range = if is_flock(request, handle.0, owner.0) { (FLOCK_BYTE, FLOCK_BYTE) } else { (start, end) };
         self.serve(request, move |own, caller| {
             let inode = answered!(reply, own.tree.inode(number.0));
             if inode.volume.is_view() {
                 // Nothing can be stored for it. Where nobody gets an exclusive lock, shared ones need no record.
-                return if kind == libc::F_WRLCK { reply.error(Errno::EROFS) } else { reply.ok() };
+                return if kind == LockType::Write { reply.error(Errno::EROFS) } else { reply.ok() };
             }
             let wish = match kind {
-                libc::F_UNLCK => Wish::Unlock,
+                LockType::Unlock => Wish::Unlock,
                 _ if wait => Wish::Wait,
                 _ => Wish::Try,
             };
-            locking::answer(own, inode, handle.0, lock(owner, range, kind, pid), wish, caller.thread, reply);
+            locking::answer(own, inode, handle.0, lock(owner, (start, end), kind, pid), wish, caller.thread, reply);
         });
+    }
+
+    /// Locks a byte past all that fcntl(2) can lock, so that the two kinds don't conflict.
+    fn flock(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        kind: LockType,
+        pid: u32,
+        wait: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.setlk(request, number, handle, owner, FLOCK_BYTE, FLOCK_BYTE, kind, pid, wait, reply);
     }
 
     fn fallocate(
@@ -681,7 +704,7 @@ impl Filesystem for Service {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         self.serve(request, move |own, caller| {
@@ -694,13 +717,13 @@ impl Filesystem for Service {
             inode.volume.commit_deferred();
             // A lock may have been lost meanwhile.
             answered!(reply, own.handle_for_io(caller, handle));
-            let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length);
+            let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode.bits(), offset, length);
             inode.note_content_change();
             inode.known().pages.outdate();
             inode.known().pages.short_reads.forget_versions();
             inode.note_attribute_update();
             answered!(reply, allocated);
-            if mode & libc::FALLOC_FL_KEEP_SIZE == 0 {
+            if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
                 inode.known().pages.extend(offset.saturating_add(length));
             }
             reply.ok();
@@ -718,7 +741,7 @@ impl Filesystem for Service {
         _: u64,
         _: u64,
         _: fuser::CopyFileRangeFlags,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         self.serve(request, move |own, caller| {
             let inode = &answered!(reply, own.handle_for_io(caller, source)).inode.clone();
@@ -729,13 +752,16 @@ impl Filesystem for Service {
         });
     }
 
-    fn lseek(&self, request: &Request, number: INodeNo, _: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
+    fn lseek(&self, request: &Request, number: INodeNo, _: FileHandle, offset: u64, whence: Whence, reply: ReplyLseek) {
         self.serve(request, move |own, _| {
             let inode = answered!(reply, own.tree.inode(number.0));
             own.write_back.flush(&inode);
-            let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
+            let whence = match whence {
+                Whence::Data => libc::SEEK_DATA,
+                Whence::Hole => libc::SEEK_HOLE,
+            };
             let found = answered!(reply, size::seek(&inode.volume.dfs, &inode.node, offset, whence));
-            reply.offset(found as i64);
+            reply.offset(found);
         });
     }
 }
@@ -745,8 +771,8 @@ fn path_by(owner: Option<LockOwner>) -> pages::Path {
     if owner.is_some() { pages::Path::Direct } else { pages::Path::Buffered }
 }
 
-fn lock(owner: LockOwner, (first, last): (u64, u64), kind: i32, pid: u32) -> Lock {
-    Lock { owner: owner.0, first, last, exclusive: kind == libc::F_WRLCK, pid }
+fn lock(owner: LockOwner, (first, last): (u64, u64), kind: LockType, pid: u32) -> Lock {
+    Lock { owner: owner.0, first, last, exclusive: kind == LockType::Write, pid }
 }
 
 fn reply_bytes(bytes: &[u8], capacity: u32, reply: ReplyXattr) {
