@@ -39,7 +39,7 @@ pub async fn list(gateway: &Arc<Gateway>, request: S3Request<ListBucketsInput>) 
         let bucket = |(name, made): (_, std::time::SystemTime)| Bucket {
             name: Some(name),
             creation_date: Some(made.into()),
-            bucket_region: None,
+            ..Bucket::default()
         };
         let buckets = Some(found.into_iter().map(bucket).collect());
         Ok(ListBucketsOutput { buckets, continuation_token, owner: Some(owner(&user.name)), prefix })
@@ -57,7 +57,7 @@ pub async fn create(gateway: &Arc<Gateway>, request: S3Request<CreateBucketInput
     if !location.is_empty() && location != region(&request) {
         return Err(s3_error!(InvalidLocationConstraint, "The only location is the region of the request."));
     }
-    let output = CreateBucketOutput { location: Some(format!("/{name}")) };
+    let output = CreateBucketOutput { location: Some(format!("/{name}")), bucket_arn: None };
     match gateway.for_user(&request.extensions, move |gateway, user| gateway.buckets.create(&name, &user)).await {
         Err(error) if *error.code() == S3ErrorCode::BucketAlreadyOwnedByYou && region(&request) == FIRST_REGION => {}
         made => made?,

@@ -21,7 +21,7 @@ const ALGORITHMS: [(Algorithm, &str, &str, usize); 5] = [
     (Algorithm::Sha256, "SHA256", "x-amz-checksum-sha256", 32),
 ];
 
-/// The field for an algorithm in one of s3s's structures, which have five of them.
+/// The field for an algorithm in one of s3s's structures.
 macro_rules! field {
     ($of:expr, $algorithm:expr) => {
         *match $algorithm {

@@ -21,6 +21,11 @@ const XML_BYTES_MAX: usize = 4 << 20;
 pub fn new(gateway: &Arc<Gateway>) -> S3Service {
     let (handler, mut config) = (Handler(gateway.clone()), S3Config::default());
     config.xml_max_body_size = XML_BYTES_MAX;
+    // The gateway checks lengths itself, with its own messages.
+    config.put_object_max_size = None;
+    config.normalize_content_length = false;
+    // As in S3, the parameter `x-id` decides nothing.
+    config.operation_id_routing = false;
     let mut builder = S3ServiceBuilder::new(handler.clone());
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     // It sees no signature, but calls `S3Access` only if it has this.
