@@ -9,7 +9,7 @@ use daos_client::{Object, UserMemory, View};
 use daos_common::{Iod, IodKind, ObjectId, Result};
 use daos_failpoints::planted::Bug;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

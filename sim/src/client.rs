@@ -15,7 +15,7 @@ use daos_common::oclass::ObjectClass;
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Epoch, Iod, IodKind, ObjectId, Recx, Result, flags};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;

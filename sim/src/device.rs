@@ -1,7 +1,7 @@
 //! Simulated block devices under the engine's real block tiers: a volatile cache, errors, stalls, bit rot, and lost or misdirected writes.
 
 use daos_blob::{BLOCK, emulated};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};

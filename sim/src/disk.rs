@@ -2,7 +2,7 @@
 //! loss of power, and of all else some cache lines do. Every other thread of the process gets libpmem's.
 
 use daos_common::Result;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr, c_char, c_int, c_void};

@@ -15,7 +15,7 @@ use daos_failpoints::planted::Bug;
 use daos_failpoints::{Come, FailPoint, planted};
 use futures_util::future::{Either, join, join_all, select};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::future::poll_fn;

@@ -20,7 +20,7 @@ use daos_wire::pool::RebuildState;
 use futures_util::future::{join, join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;

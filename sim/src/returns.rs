@@ -15,7 +15,7 @@ use daos_common::pool_map::Wanted;
 use daos_failpoints::planted::Bug;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::time::Duration;
 

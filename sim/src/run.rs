@@ -12,7 +12,7 @@ use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
 use futures_util::future::{Either, join_all, select};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use daos_datapath::storage::directory::Storage;
 use daos_engine::node::service_disk::{Job, ServiceDisk, Worker};
 use daos_fabric::Runtime;
 use futures_util::StreamExt;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;

@@ -11,7 +11,7 @@ use daos_common::hlc::MAX_OFFSET;
 use daos_failpoints::planted::Bug;
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::time::Duration;
 

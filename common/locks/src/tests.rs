@@ -7,7 +7,7 @@ use crate::{BATCH, Change, Entry, Outcome, Range, Reply, Request, encode, root};
 use daos_common::{Der, ObjectId, Result};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 
 const OVERFLOW: ObjectId = ObjectId { lo: 0, hi: 7 };
@@ -93,7 +93,7 @@ fn a_table_is_a_list() {
         let blocks = |other: &&Entry| other.session != new.session && other.range.conflicts_with(new.range);
         let blockers = Vec::from_iter(model.iter().filter(blocks));
         assert!(blockers.is_empty() || stored.root().iter().any(|other| blocks(&other)));
-        let old = model.iter().copied().choose_multiple(&mut random, (tag % 2 + tag / 4000) as usize);
+        let old = model.iter().copied().sample(&mut random, (tag % 2 + tag / 4000) as usize);
         let change = Change { require: old.clone(), remove: old.clone(), add: vec![new] };
         match stored.apply(change.clone()).unwrap() {
             Outcome::Blocked(found) => {

@@ -10,7 +10,7 @@
 //! So a reader needs no copy of what was written, and tells a value of another place, a torn one and a damaged one apart.
 
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 /// The shortest content.
 pub const HEADER_BYTES: usize = 24;

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use daos_launcher::Signal;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 
 /// Kinds of faults.

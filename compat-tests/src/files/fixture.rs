@@ -13,7 +13,7 @@ use daos_dfs::ops::locks::Locks;
 use daos_dfs::ops::open::OpenRequest;
 use daos_dfs::ops::{attr, dir, io, lookup, names, open, xattr};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 
 /// Chunk size of the files.

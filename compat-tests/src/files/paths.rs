@@ -10,7 +10,7 @@ use daos_dfs::ops::open::OpenRequest;
 use daos_dfs::ops::paths::PathFs;
 use daos_dfs::ops::{lookup, names};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;

@@ -11,7 +11,7 @@ use daos_common::ObjectId;
 use daos_compat_tests::waiting::Waiting;
 use model::{DATA, Model, object};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use site::{Pipe, Site, failed};
 use std::io::Read;
 

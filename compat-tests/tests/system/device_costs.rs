@@ -4,7 +4,7 @@ use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::System;
 use crate::tools::ask;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::FileExt;

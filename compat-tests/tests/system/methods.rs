@@ -18,7 +18,7 @@ use http_body_util::{BodyExt, Full};
 use protox::prost::Message;
 use protox::prost_reflect::{DynamicMessage, Value};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use requests::{CONTAINER, Door, LABEL, STRAY, Target, targets};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketAddrUnix, SocketType};

@@ -5,7 +5,7 @@ use crate::harness::{System, metrics_numbers};
 use crate::mount_leases::QUIET;
 use daos_compat_tests::requests::Engines;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::FileExt;

@@ -5,7 +5,7 @@ use crate::harness::{Stopped, System, kill};
 use crate::tools::ask;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io::{Result, Write};

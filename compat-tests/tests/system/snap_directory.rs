@@ -5,7 +5,7 @@ use crate::harness::{System, cannot_run, compile, stage, text, tree};
 use crate::pil4dfs::preloaded;
 use crate::tools::ask;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rustix::fs::{FlockOperation, RawDir, RenameFlags, XattrFlags};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;

@@ -3,7 +3,7 @@
 use super::*;
 use daos_common::Der;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 use rustix::event::{PollFd, PollFlags};
 use std::collections::HashMap;
 use std::future::Future;

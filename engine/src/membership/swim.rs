@@ -24,8 +24,8 @@ use foca::{
     AccumulatingRuntime, Config, Foca, Identity, Member, NoCustomBroadcast, OwnedNotification, PeriodicParams,
     PostcardCodec, State, Timer,
 };
-use foca_rand::SeedableRng;
-use foca_rand::rngs::SmallRng;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

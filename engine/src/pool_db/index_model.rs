@@ -12,7 +12,7 @@ use daos_common::props::{Prop, PropValue, co, number};
 use daos_common::{Epoch, ObjectId, Rank};
 use daos_wire::history::SnapshotDigest;
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;

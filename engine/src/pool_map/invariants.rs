@@ -57,7 +57,7 @@ mod tests {
     use daos_common::pool_map::Wanted;
     use daos_common::{Rank, Result};
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     /// The fault domains of so many hosts with one rank each.
     fn tree(ranks: u32) -> Vec<u32> {

@@ -12,7 +12,7 @@ use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateReply, ObjUpdateRequest};
 use daos_wire::pool::{PoolHandleRequest, PoolMapReply};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::HashMap;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};

@@ -13,7 +13,7 @@ use daos_wire::object::{
 };
 use daos_wire::pipeline::{ObjPipelineReply, ObjPipelineRequest};
 use daos_wire::pool::ContHandleRequest;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::path::Path;
 use uuid::Uuid;
 

@@ -5,7 +5,7 @@ use super::world::World;
 use daos_common::Result;
 use daos_wire::Opcode;
 use daos_wire::mgmt::{DebugAction, DebugReply, DebugRequest};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -16,7 +16,7 @@ use daos_wire::pool::{
     ContSnapListReply, ContSnapReply, FilterKey, FilterPart, PoolFilterContReply, PoolFilterContRequest,
     PoolHandleRequest, PoolQueryReply, PoolQueryRequest,
 };
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;

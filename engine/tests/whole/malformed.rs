@@ -7,7 +7,7 @@ use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::object::{BulkDesc, DataPath, ObjFetchRequest, ObjUpdateRequest};
 use daos_wire::pool::ContHandleRequest;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 /// Aim: random bytes for every opcode on every context are answered with an error, and the engine works on.
 #[test]

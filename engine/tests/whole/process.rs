@@ -6,7 +6,7 @@ use daos_fabric::Request;
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateRequest};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustix::process::Signal;
 use std::process::Stdio;
 use std::time::Duration;

@@ -11,7 +11,7 @@ use daos_common::{Der, Result};
 use daos_wire::object::BulkDesc;
 use libfabric_sys as lf;
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::cell::{Cell, RefCell};
 use std::ffi::c_void;
 use std::rc::Rc;

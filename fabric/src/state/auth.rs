@@ -171,7 +171,7 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
     use std::collections::BTreeSet;
 
     /// Aim: the window accepts exactly the numbers that are new and not too old, as a set of all numbers does.

@@ -12,7 +12,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use daos_common::{Der, Result};
 use daos_proto::mgmt::{EngineSecret, EngineSecretReq};
-use rand::RngCore;
+use rand::Rng;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 

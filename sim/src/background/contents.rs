@@ -10,7 +10,7 @@ use daos_client::{Array, Object, UserMemory, View};
 use daos_common::oclass::ObjectClass;
 use daos_common::{Der, Epoch, Iod, IodKind, ObjectId, Recx, Result};
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore};
+use rand::{Rng, RngExt};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hasher};

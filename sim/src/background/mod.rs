@@ -26,7 +26,7 @@ use daos_proto::mgmt::{PoolProperty, PoolQueryResp, pool_property, pool_rebuild_
 use futures_util::future::join;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use daos_common::oclass::ObjectClass;
 use daos_common::{Iod, IodKind, ObjectId, Recx, Result};
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore};
+use rand::{Rng, RngExt};
 use std::sync::Arc;
 
 const OBJECTS: u64 = 12;

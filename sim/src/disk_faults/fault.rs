@@ -13,7 +13,7 @@ use daos_proto::Message;
 use daos_proto::ctl;
 use daos_proto::drpc::Method;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

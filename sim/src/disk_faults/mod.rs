@@ -26,7 +26,7 @@ use fault::Incident;
 use futures_util::future::{join, join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -137,8 +137,7 @@ impl<'a> Run<'a> {
 
     /// Gives each fault a rank of its own, and changes the archive after the copies that they need are made.
     async fn prepare(&mut self, faults: Vec<Fault>) -> Result<Vec<Incident<'a>>, String> {
-        let (ranks, mut incidents) =
-            ((0..self.world.engines()).choose_multiple(&mut self.random, faults.len()), Vec::new());
+        let (ranks, mut incidents) = ((0..self.world.engines()).sample(&mut self.random, faults.len()), Vec::new());
         self.struck.push(faults.clone());
         for (rank, fault) in ranks.into_iter().zip(faults) {
             let mut incident =

@@ -10,7 +10,7 @@ pub(crate) use model::Modelled;
 
 use daos_client::View;
 use daos_common::{Der, ObjectId, Result};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

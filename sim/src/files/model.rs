@@ -4,7 +4,7 @@ use super::volume::{CHUNK_BYTES, Volume};
 use daos_client::api::array::Range;
 use daos_client::{Array, View};
 use daos_common::{Der, ObjectId, Result};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 const CHUNK: usize = CHUNK_BYTES as usize;

@@ -4,7 +4,7 @@ use super::{HOLDERS, POOL};
 use crate::world::World;
 use daos_common::Result;
 use daos_common::pool_map::Wanted;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::cell::Cell;
 use std::future::poll_fn;

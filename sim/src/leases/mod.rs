@@ -23,7 +23,7 @@ use faults::Pause;
 use futures_util::future::{FutureExt, join_all, select, try_join_all};
 use history::History;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::time::Duration;

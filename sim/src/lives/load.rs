@@ -12,7 +12,7 @@ use daos_common::oclass::ObjectClass;
 use daos_common::{Der, ObjectId, Result};
 use futures_util::future::try_join_all;
 use futures_util::lock::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,7 +15,7 @@ use daos_fabric::MemoryConfig;
 use futures_util::future::select;
 use load::Load;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use site::{RACKS, Site};
 use std::pin::pin;
 use std::time::Duration;

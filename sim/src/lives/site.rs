@@ -6,7 +6,7 @@ use daos_proto::drpc::{Method, Reason};
 use daos_proto::health::{Kind, Severity};
 use daos_proto::{Message, mgmt};
 use daos_server::system::state::Change;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
 use std::time::Duration;

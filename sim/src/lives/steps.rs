@@ -16,7 +16,7 @@ use daos_server::system::member::{Member, MemberState};
 use daos_server::system::state::{Change, PoolService, PoolState};
 use futures_util::future::join;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@ use crate::client::Client;
 use crate::service_store::Behaviour;
 use crate::world::World;
 use daos_engine::node::conditions::Kind;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use std::time::Duration;

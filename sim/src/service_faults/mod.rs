@@ -18,7 +18,7 @@ use daos_failpoints::planted::Bug;
 use futures_util::future::{join, join_all, select};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::pin::pin;

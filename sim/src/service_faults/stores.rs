@@ -9,7 +9,7 @@ use daos_common::{Der, Error};
 use daos_engine::node::conditions::Kind;
 use daos_server::system::replica::files::{Files, SNAPSHOT};
 use daos_wire::pool::AttrAction;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use std::time::Duration;

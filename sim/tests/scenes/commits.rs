@@ -10,7 +10,7 @@ use daos_sim::client::Client;
 use daos_sim::world::World;
 use futures_util::future::join;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 
 /// Far longer than a message takes, and shorter than anything is deferred.

@@ -14,7 +14,7 @@ use daos_sim::enclosure::Tier;
 use daos_sim::world::World;
 use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::collections::HashSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;

@@ -10,7 +10,7 @@ use daos_api::{FetchValue, Object, UpdateValue};
 use daos_common::Result;
 use daos_compat_tests::checks::ledger::{Change, Ledger, Outcome};
 use daos_sys::daos_handle_t;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 const ACCOUNTS: usize = 10;

@@ -17,7 +17,7 @@ use daos_dfs::mount::node::Node;
 use daos_dfs::ops::open;
 use daos_dfs::ops::open::OpenRequest;
 use daos_dfs::ops::{dir, io, names};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Names in use.

@@ -11,7 +11,7 @@ use daos_common::Result;
 use daos_compat_tests::checks::history::{Operation, Step, What};
 use daos_compat_tests::checks::ledger::Outcome;
 use daos_sys::daos_handle_t;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Lists in use at once.

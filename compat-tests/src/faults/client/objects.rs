@@ -10,7 +10,7 @@ use daos_api::{Extent, FetchValue, Object, UpdateValue};
 use daos_common::{ObjectId, Result};
 use daos_compat_tests::checks::content::{Found, HEADER_BYTES, content, identify};
 use daos_compat_tests::checks::ledger::{Change, Ledger, Outcome, State};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 const OBJECTS: usize = 4;

@@ -3,7 +3,7 @@
 use super::generate::{Generator, STRANGER};
 use super::world::{Operation, World};
 use super::{Setup, setting};
-use rand::Rng;
+use rand::RngExt;
 use std::time::{Duration, Instant};
 
 /// Operations that a failure shows.

@@ -3,7 +3,7 @@
 use super::world::Operation;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, RngCore};
+use rand::{Rng, RngExt};
 
 /// The descriptors that workers keep files in.
 pub const DESCRIPTORS: std::ops::Range<i64> = 20..25;

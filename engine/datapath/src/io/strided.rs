@@ -63,7 +63,7 @@ pub(crate) fn windows(ranges: impl IntoIterator<Item = Range<u64>>, gaps: Gaps) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     /// Aim: every range lies in its window, and no more is read than the ranges and the gaps between them have.
     #[test]

@@ -104,7 +104,7 @@ pub(super) fn is_before(oid: UnitOid, cursor: &Cursor) -> bool {
 mod tests {
     use super::*;
     use daos_common::{ObjectId, Rank};
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     /// Aim: a shard counts as gone only if no source lists it, several sources scan at once, and memory is bounded even if one
     /// has far more than the others.

@@ -4,7 +4,7 @@ use super::*;
 use daos_fabric::{MemoryConfig, MemoryNetwork};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 const LIMIT: u64 = 6400;
 
@@ -55,7 +55,8 @@ fn limits_hold() {
     for step in 0.. {
         match random.random_range(if step < 5000 { 0..10 } else { 5..10 }) {
             0..5 => {
-                let amount = random.random_range(1..1 << random.clone().random_range(1..13));
+                let bits = random.random_range(1..13);
+                let amount = random.random_range(1..1 << bits);
                 waiting.push(admission.take(&peers[random.random_range(0..peers.len())], amount).boxed_local());
             }
             5 if !waiting.is_empty() => drop(waiting.swap_remove(random.random_range(0..waiting.len()))),

@@ -549,7 +549,7 @@ mod tests {
     use daos_common::{ObjectId, Rank};
     use daos_wire::tx::{TxRead, TxTarget};
     use futures_util::FutureExt;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     fn oid(lo: u64) -> UnitOid {
         UnitOid { oid: ObjectId { lo, hi: 0 }, shard: 0, layout: 1 }

@@ -104,7 +104,7 @@ mod tests {
     use daos_common::ObjectId;
     use daos_common::pool_map::DomainKind;
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     /// Aim: askers that come and go in any order, more than is kept for all, each get all that is for them, once and in order. As
     /// long as what is found can be kept, each object is looked at once.

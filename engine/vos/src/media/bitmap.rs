@@ -110,7 +110,7 @@ pub(crate) fn runs(map: &[u8], units: Range<u64>, mut show: impl FnMut(Range<u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     fn all(map: &[u8], units: Range<u64>) -> Vec<(u64, u64, Said)> {
         let mut all = Vec::new();

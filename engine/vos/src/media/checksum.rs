@@ -61,7 +61,7 @@ pub(crate) fn is_sound<const N: usize>(words: &[[u8; 8]]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     /// Aim: the factors are such that every flip of one bit changes the checksum, whatever the words are.
     #[test]

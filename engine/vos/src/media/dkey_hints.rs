@@ -192,7 +192,7 @@ impl DkeyHints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     impl DkeyHints {
         fn has(&self, hash: u64, record: Addr) -> bool {

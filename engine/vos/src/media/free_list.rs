@@ -293,7 +293,7 @@ impl Space {
 mod tests {
     use super::*;
     use crate::media::bytes::damaged;
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     struct Zeros(Vec<u8>);
 

@@ -5,7 +5,7 @@ use crate::{Aggregation, Between, Durability, VosCont, VosPool};
 use daos_common::{Epoch, UnitOid};
 use daos_wire::diff::{DiffAnchor, Entry};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 

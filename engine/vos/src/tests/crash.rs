@@ -22,7 +22,7 @@ use daos_common::{Iod, IodKind, OperationId, Recx};
 use daos_wire::tx::TxWrite;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Instant;

@@ -5,7 +5,7 @@ use crate::{Durability, VosCont, VosPool};
 use daos_common::{Der, Error};
 use daos_wire::tx::{ReadScope, TxWrite};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::path::Path;
 use uuid::Uuid;
 

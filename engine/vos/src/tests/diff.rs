@@ -6,7 +6,7 @@ use crate::{Aggregation, Between, VosCont, VosPool};
 use daos_common::{Epoch, ObjectId, UnitOid};
 use daos_wire::diff::{DiffAnchor, Entry};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 

@@ -7,7 +7,7 @@ use daos_common::{Epoch, Iod, IodKind, Recx};
 use daos_wire::tx::Peek;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use uuid::Uuid;

@@ -8,7 +8,7 @@ use crate::{Aggregation, Discard, Durability, Place, PoolConfig, VosCont, VosPoo
 use daos_common::ids::EPOCH_MAX;
 use daos_common::{Epoch, Iod};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 

@@ -5,7 +5,7 @@ use super::{config, env, get, object, put, single};
 use crate::{Durability, TxState, VosPool};
 use daos_wire::tx::TxWrite;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use uuid::Uuid;

@@ -7,7 +7,7 @@ use crate::{Memory, PAGE_BYTES, Recovery, VosPool, Wal};
 use daos_common::Result;
 use daos_wire::tx::TxWrite;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;

@@ -9,7 +9,7 @@ use crate::{Durability, Item, PoolConfig, Stored, TreePlace, VosCont, VosPool};
 use daos_common::{Epoch, Iod, IodKind, Recx, Result, UnitOid};
 use daos_wire::object::{ListKind, Listed};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::ops::Range;
 use std::path::Path;
 use uuid::Uuid;

@@ -7,7 +7,7 @@ use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Epoch, OperationId};
 use daos_wire::tx::TxWrite;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 

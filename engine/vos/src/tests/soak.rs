@@ -8,7 +8,7 @@ use crate::media::run::Tier;
 use crate::{Aggregation, Durability, VosCont, VosPool};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::path::PathBuf;
 use std::time::Instant;
 use uuid::Uuid;
@@ -148,12 +148,11 @@ impl Soak {
 
     /// Reads at random, now and at each snapshot.
     fn compare(&mut self, reads: u64) {
-        let mut rng = self.rng.clone();
+        let mut rng = StdRng::from_rng(&mut self.rng);
         for _ in 0..reads {
             self.read(self.now, &self.live, &mut rng);
             self.snapshots.iter().for_each(|(epoch, model)| self.read(*epoch, model, &mut rng));
         }
-        self.rng = rng;
     }
 
     /// Everything is accounted for, to the unit.

@@ -7,7 +7,7 @@ use crate::{Aggregation, Durability, Place, PoolConfig, VosCont, VosPool};
 use daos_common::checksum::{Kind, Scheme, Sums};
 use daos_common::{Epoch, Iod, Result};
 use daos_wire::tx::TxWrite;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use uuid::Uuid;
 
 const MIB: u64 = 1 << 20;

@@ -4,7 +4,7 @@ use super::{array, config, object, put};
 use crate::{Discard, Registration, VosPool};
 use daos_common::reach::Reach;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use uuid::Uuid;
 
 /// Aim: the time of the set of dkeys follows creations and punches, and no update of a dkey that exists: now, and at every

@@ -13,7 +13,7 @@ use crate::media::run::Room;
 use crate::media::tx::Tx;
 use crate::media::version::{Hlc, Seq, Version, View};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 
 impl Entry for [u64; 4] {

@@ -3,7 +3,7 @@
 use super::{config, object, single};
 use crate::{Place, PoolConfig, VosPool};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use uuid::Uuid;

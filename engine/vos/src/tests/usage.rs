@@ -4,7 +4,7 @@ use super::{array, config, env, object, put, single};
 use crate::{Aggregation, Discard, KEY_OVERHEAD_BYTES, Usage, VosCont, VosPool};
 use daos_common::{Epoch, UnitOid};
 use daos_wire::tx::TxWrite;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use uuid::Uuid;
 
 /// Types with hashed, integer and lexical dkeys.

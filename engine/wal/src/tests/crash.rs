@@ -5,7 +5,7 @@
 use super::*;
 use crate::Media;
 use daos_common::{Der, Result};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 /// Crash points of one life of the store before a new one begins from what a crash has left.
 const POINTS_PER_LIFE: u64 = 150;

@@ -2,7 +2,7 @@
 
 use super::*;
 use daos_common::Der;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 /// A store with some values, everything durable; with a checkpoint after half of them.
 fn filled(path: &Path, machine: &Machine) -> (Rc<Keeper<Range>>, Tasks) {

@@ -6,7 +6,7 @@
 
 use crate::Media;
 use daos_common::{Der, Result};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet};
 use std::future::Future;

@@ -6,7 +6,7 @@
 use super::world::{Body, CLOCK, Called, Comp, Engine, Prep, Real, Script, World, world};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;

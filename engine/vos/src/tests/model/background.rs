@@ -9,7 +9,7 @@ use daos_common::checksum::Sums;
 use daos_common::{Der, Epoch, Iod, UnitOid};
 use daos_wire::object::{ListKind, Listed};
 use daos_wire::tx::{TxWrite, with_data};
-use rand::Rng;
+use rand::RngExt;
 use xxhash_rust::xxh3::xxh3_64;
 
 const RECORDS: u64 = 3000;

@@ -6,7 +6,7 @@ use crate::tests::env;
 use crate::{Aggregation, Comparison, Decision, Discard, Versions};
 use daos_common::{Epoch, OperationId, UnitOid};
 use daos_wire::tx::TxWrite;
-use rand::Rng;
+use rand::RngExt;
 use uuid::Uuid;
 
 struct Pair {

@@ -19,7 +19,7 @@ use daos_common::{Der, Epoch, Iod, IodKind, ObjectId, Recx, UnitOid};
 use daos_wire::object::{ListKind, Listed, ListedRecx};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use state::*;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
