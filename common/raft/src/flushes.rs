@@ -1,7 +1,7 @@
 //! Write-behind: tracks which changes of a log are durable.
 //!
-//! openraft's core awaits `save_vote`, `append` with its callback, `truncate` and `purge`, one entry at a time on a leader, and meanwhile
-//! neither sends nor answers heartbeats. So a store may only queue those changes, and flush them in order and in batches. Raft stays safe
+//! openraft's core awaits `save_vote`, `truncate_after` and `purge`, and meanwhile neither sends nor answers heartbeats; a follower's
+//! replies also queue behind its appends. So a store may only queue its changes, and flush them in order and in batches. Raft stays safe
 //! because nothing that depends on a change leaves the replica before the change is durable:
 //!
 //! | output | waits for |

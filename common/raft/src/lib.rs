@@ -12,15 +12,18 @@
 mod flushes;
 mod log;
 mod machine;
+mod message;
 mod network;
 mod node;
 mod runtime;
 mod types;
+mod watch;
 
 pub use flushes::{Flushes, Ticket};
 pub use log::{LogContent, LogStore, MESSAGE_BYTES};
 pub use machine::{Applied, AsyncStateMachine, StateMachine};
-pub use network::{Message, Reply, Transport};
+pub use message::{AppendRequest, Message, Reply, SnapshotReply, VoteRequest};
+pub use network::Transport;
 pub use node::{Node, Settings};
-pub use runtime::{DriverRuntime, Executor};
-pub use types::{Guarded, Types};
+pub use runtime::Executor;
+pub use types::{Entry, Guarded, Leader, LogId, Members, Payload, Snapshot, SnapshotMeta, Types, Vote};

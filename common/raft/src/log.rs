@@ -1,13 +1,14 @@
 //! The Raft log: all of it in memory, and each change durable in a [`LogStore`] before it counts.
 
 use crate::flushes::Flushes;
-use crate::types::{Types, entry_bytes, write_error};
+use crate::types::{Config, Entry, LogId, Types, Vote, entry_bytes};
 use daos_common::Result;
 use daos_failpoints::planted::{self, Bug};
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{Entry, ErrorSubject, LogId, LogState, RaftLogReader, StorageError, Vote};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogIdOptionExt, LogState, RaftLogReader};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::RangeBounds;
 use std::rc::Rc;
 
@@ -59,8 +60,6 @@ pub(crate) struct Log<C: Types, S> {
     pub(crate) content: Rc<RefCell<LogContent<C>>>,
 }
 
-type Stored<C, T> = Result<T, StorageError<<C as openraft::RaftTypeConfig>::NodeId>>;
-
 impl<C: Types, S: LogStore<C>> Log<C, S> {
     fn remove(&self, range: impl RangeBounds<u64>) -> Result<()> {
         let mut content = self.content.borrow_mut();
@@ -69,25 +68,29 @@ impl<C: Types, S: LogStore<C>> Log<C, S> {
     }
 }
 
-impl<C: Types, S: LogStore<C>> RaftLogReader<C> for Log<C, S> {
-    async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> Stored<C, Vec<Entry<C>>> {
+impl<C: Types, S: LogStore<C>> RaftLogReader<Config<C>> for Log<C, S> {
+    async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> io::Result<Vec<Entry<C>>> {
         Ok(self.content.borrow().entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Stored<C, Vec<Entry<C>>> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote<C::NodeId>>> {
+        Ok(self.content.borrow().vote.clone())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry<C>>> {
         let (content, mut bytes) = (self.content.borrow(), 0);
         let fitting = content.entries.range(start..end).take_while(|(index, entry)| {
-            bytes += entry_bytes(entry);
+            bytes += entry_bytes::<C>(entry);
             **index == start || bytes <= MESSAGE_BYTES || planted::is(Bug::UnboundedAppend)
         });
         Ok(fitting.map(|(_, entry)| entry.clone()).collect())
     }
 }
 
-impl<C: Types, S: LogStore<C>> RaftLogStorage<C> for Log<C, S> {
+impl<C: Types, S: LogStore<C>> RaftLogStorage<Config<C>> for Log<C, S> {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Stored<C, LogState<C>> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Config<C>>> {
         let content = self.content.borrow();
         Ok(LogState { last_purged_log_id: content.purged.clone(), last_log_id: content.last() })
     }
@@ -96,39 +99,39 @@ impl<C: Types, S: LogStore<C>> RaftLogStorage<C> for Log<C, S> {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<C::NodeId>) -> Stored<C, ()> {
-        self.store.save_vote(vote).map_err(write_error(ErrorSubject::Vote))?;
+    async fn save_vote(&mut self, vote: &Vote<C::NodeId>) -> io::Result<()> {
+        self.store.save_vote(vote).map_err(io::Error::other)?;
         self.flushes.note_vote();
         self.content.borrow_mut().vote = Some(vote.clone());
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Stored<C, Option<Vote<C::NodeId>>> {
-        Ok(self.content.borrow().vote.clone())
-    }
-
-    async fn append<I: IntoIterator<Item = Entry<C>>>(&mut self, entries: I, flushed: LogFlushed<C>) -> Stored<C, ()> {
+    async fn append<I: IntoIterator<Item = Entry<C>>>(
+        &mut self,
+        entries: I,
+        flushed: IOFlushed<Config<C>>,
+    ) -> io::Result<()> {
         let entries: Vec<Entry<C>> = entries.into_iter().collect();
-        self.store.append(&entries).map_err(write_error(ErrorSubject::Logs))?;
+        self.store.append(&entries).map_err(io::Error::other)?;
         if let Some(first) = entries.first() {
             self.flushes.note_append(first.log_id.index);
         }
         if planted::is(Bug::FlushBlocksService) {
-            self.flushes.wait(self.flushes.ticket_of(Some(u64::MAX))).await.map_err(write_error(ErrorSubject::Logs))?;
+            self.flushes.wait(self.flushes.ticket_of(Some(u64::MAX))).await.map_err(io::Error::other)?;
         }
         self.content.borrow_mut().entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        flushed.log_io_completed(Ok(()));
+        flushed.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, from: LogId<C::NodeId>) -> Stored<C, ()> {
-        self.remove(from.index..).map_err(write_error(ErrorSubject::Logs))?;
+    async fn truncate_after(&mut self, kept: Option<LogId<C::NodeId>>) -> io::Result<()> {
+        self.remove(kept.next_index()..).map_err(io::Error::other)?;
         self.flushes.note_truncation();
         Ok(())
     }
 
-    async fn purge(&mut self, last: LogId<C::NodeId>) -> Stored<C, ()> {
+    async fn purge(&mut self, last: LogId<C::NodeId>) -> io::Result<()> {
         self.content.borrow_mut().purged = Some(last.clone());
-        self.remove(..=last.index).map_err(write_error(ErrorSubject::Logs))
+        self.remove(..=last.index).map_err(io::Error::other)
     }
 }

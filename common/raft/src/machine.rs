@@ -4,15 +4,14 @@
 //! built on entries that were lost.
 
 use crate::flushes::Flushes;
-use crate::types::{Guarded, Types, write_error};
-use daos_common::{Der, Result};
-use openraft::storage::RaftStateMachine;
-use openraft::{
-    Entry, EntryPayload, ErrorSubject, LogId, Node, NodeId, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError,
-    StoredMembership,
-};
+use crate::types::{Config, Entry, Guarded, LogId, Members, Snapshot, SnapshotMeta, Types};
+use daos_common::Result;
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, Node, NodeId, RaftSnapshotBuilder};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
+use std::io;
 use std::rc::Rc;
 
 /// How far a log has been applied.
@@ -22,7 +21,7 @@ pub struct Applied<I: NodeId, N: Node> {
     /// The last entry.
     pub log: Option<LogId<I>>,
     /// The replicas.
-    pub membership: StoredMembership<I, N>,
+    pub membership: Members<I, N>,
     /// Number of proposals that took effect.
     pub version: u64,
 }
@@ -32,7 +31,7 @@ impl<I: NodeId, N: Node> Applied<I, N> {
     pub fn advance<C: Types<NodeId = I, Node = N>>(
         &mut self,
         entries: impl IntoIterator<Item = Entry<C>>,
-        mut apply: impl FnMut(C::D) -> bool,
+        mut apply: impl FnMut(C::Proposal) -> bool,
     ) -> Vec<bool> {
         let step = |entry: Entry<C>| {
             self.log = Some(entry.log_id);
@@ -40,7 +39,7 @@ impl<I: NodeId, N: Node> Applied<I, N> {
                 EntryPayload::Blank => false,
                 EntryPayload::Normal(proposal) => proposal.base() == self.version && apply(proposal),
                 EntryPayload::Membership(membership) => {
-                    self.membership = StoredMembership::new(self.log.clone(), membership);
+                    self.membership = Members::new(self.log.clone(), membership);
                     false
                 }
             };
@@ -51,10 +50,11 @@ impl<I: NodeId, N: Node> Applied<I, N> {
     }
 
     /// A snapshot of the state at this point.
-    pub fn snapshot<C: Types<NodeId = I, Node = N>>(self, data: C::SnapshotData) -> Snapshot<C> {
-        let snapshot_id = self.version.to_string();
-        let meta = SnapshotMeta { last_log_id: self.log, last_membership: self.membership, snapshot_id };
-        Snapshot { meta, snapshot: Box::new(data) }
+    pub fn snapshot<C: Types<NodeId = I, Node = N>>(self, state: C::State) -> Snapshot<C> {
+        Snapshot::<C> {
+            meta: SnapshotMeta { last_log_id: self.log, last_membership: self.membership },
+            snapshot: state,
+        }
     }
 }
 
@@ -130,12 +130,13 @@ pub(crate) struct Machine<C: Types, S> {
     pub(crate) snapshot: Rc<RefCell<Option<Snapshot<C>>>>,
 }
 
-type Stored<C, T> = Result<T, StorageError<<C as openraft::RaftTypeConfig>::NodeId>>;
-type Position<I, N> = (Option<LogId<I>>, StoredMembership<I, N>);
+type Position<I, N> = (Option<LogId<I>>, Members<I, N>);
 
-impl<C: Types, S: AsyncStateMachine<C>> RaftSnapshotBuilder<C> for Machine<C, S> {
-    async fn build_snapshot(&mut self) -> Stored<C, Snapshot<C>> {
-        let built = self.state.snapshot().await.map_err(write_error(ErrorSubject::Snapshot(None)))?;
+impl<C: Types, S: AsyncStateMachine<C>> RaftSnapshotBuilder<Config<C>> for Machine<C, S> {
+    type SnapshotData = C::State;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot<C>> {
+        let built = self.state.snapshot().await.map_err(io::Error::other)?;
         // A newer one may have been installed meanwhile.
         if self.snapshot.borrow().as_ref().is_none_or(|known| known.meta.last_log_id <= built.meta.last_log_id) {
             self.snapshot.replace(Some(built.clone()));
@@ -144,41 +145,44 @@ impl<C: Types, S: AsyncStateMachine<C>> RaftSnapshotBuilder<C> for Machine<C, S>
     }
 }
 
-impl<C: Types, S: AsyncStateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
+impl<C: Types, S: AsyncStateMachine<C>> RaftStateMachine<Config<C>> for Machine<C, S> {
+    type SnapshotData = C::State;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Stored<C, Position<C::NodeId, C::Node>> {
+    async fn applied_state(&mut self) -> io::Result<Position<C::NodeId, C::Node>> {
         let Applied { log, membership, .. } = self.state.applied();
         Ok((log, membership))
     }
 
-    async fn apply<I: IntoIterator<Item = Entry<C>>>(&mut self, entries: I) -> Stored<C, Vec<bool>> {
-        let entries: Vec<Entry<C>> = entries.into_iter().collect();
+    async fn apply<E: Stream<Item = io::Result<EntryResponder<Config<C>>>>>(&mut self, entries: E) -> io::Result<()> {
+        let (entries, responders): (Vec<Entry<C>>, Vec<_>) = entries.try_collect().await?;
         let ticket = self.flushes.ticket_of(entries.last().map(|entry| entry.log_id.index));
-        self.flushes.wait(ticket).await.map_err(write_error(ErrorSubject::Logs))?;
-        self.state.apply(entries).await.map_err(write_error(ErrorSubject::StateMachine))
+        self.flushes.wait(ticket).await.map_err(io::Error::other)?;
+        let outcomes = self.state.apply(entries).await.map_err(io::Error::other)?;
+        for (responder, took_effect) in responders.into_iter().zip(outcomes) {
+            if let Some(responder) = responder {
+                responder.send(took_effect);
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Stored<C, Box<C::SnapshotData>> {
-        Err(write_error(ErrorSubject::Snapshot(None))(Der::NOSYS.err("the transport assembles snapshots")))
-    }
-
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta<C::NodeId, C::Node>,
-        snapshot: Box<C::SnapshotData>,
-    ) -> Stored<C, ()> {
-        let snapshot = Snapshot { meta: meta.clone(), snapshot };
-        self.state.install(&snapshot).await.map_err(write_error(ErrorSubject::StateMachine))?;
+        snapshot: C::State,
+    ) -> io::Result<()> {
+        let snapshot = Snapshot::<C> { meta: meta.clone(), snapshot };
+        self.state.install(&snapshot).await.map_err(io::Error::other)?;
         self.snapshot.replace(Some(snapshot));
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Stored<C, Option<Snapshot<C>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<C>>> {
         Ok(self.snapshot.borrow().clone())
     }
 }

@@ -3,34 +3,44 @@
 use crate::flushes::Flushes;
 use crate::log::{Log, LogContent, LogStore};
 use crate::machine::{AsyncStateMachine, Machine};
-use crate::network::{Message, Network, Reply, Transport};
+use crate::message::{AppendReply, Message, Reply};
+use crate::network::{Network, Transport};
 use crate::runtime::{Driver, Executor, within};
-use crate::types::Types;
+use crate::types::{Config, LogId, Members, Snapshot, Types};
 use daos_common::{Der, Error, Result};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use openraft::entry::RaftPayload;
-use openraft::error::{ClientWriteError, Fatal, RaftError};
-use openraft::raft::AppendEntriesResponse;
-use openraft::{ChangeMembers, Config, Raft, ServerState, Snapshot, SnapshotPolicy, StoredMembership};
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
+use openraft::impls::ProgressResponder;
+use openraft::metrics::RaftServerMetrics;
+use openraft::raft::VoteRequest;
+use openraft::rt::WatchReceiver;
+use openraft::type_config::alias::WatchReceiverOf;
+use openraft::{ChangeMembers, EntryPayload, Raft, ReadPolicy, ServerState, SnapshotPolicy};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::task::coop::unconstrained;
 
 /// The longest that sending a snapshot may take.
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
+/// The pauses before an unreachable replica is tried again. Three equal ones stand for all that follow.
+const BACKOFF: &str = "500ms 500ms 500ms";
 
 /// Timing and log compaction of a service.
 #[derive(Clone, Copy)]
 pub struct Settings {
     /// Between a leader's heartbeats.
     pub heartbeat_ms: u64,
-    /// Election timeout: from, to. Others grant their votes only after the longer one.
+    /// Election timeout: from, to. Others grant their votes only after the longer one, and a leader that has heard no
+    /// quorum for so long takes no proposal.
     pub election_ms: (u64, u64),
-    /// Heartbeats that a replica has to miss before it agrees to an election.
-    pub missed_heartbeats: u64,
+    /// How long a replica must have heard no leader before it agrees to an election.
+    pub silence_ms: u64,
+    /// How long an answer is awaited before entries are first sent again. Pre-votes take half of it.
+    pub retry_ms: u64,
     /// Entries between snapshots.
     pub snapshot_entries: u64,
     /// Entries that compaction keeps for replicas that are behind.
@@ -38,8 +48,8 @@ pub struct Settings {
 }
 
 /// A replica.
-pub struct Node<C: Types> {
-    raft: Raft<C>,
+pub struct Node<C: Types, S: AsyncStateMachine<C>> {
+    raft: Raft<Config<C>, Machine<C, S>>,
     driver: Rc<Driver>,
     settings: Settings,
     flushes: Rc<Flushes>,
@@ -47,7 +57,7 @@ pub struct Node<C: Types> {
     heard: Cell<Instant>,
 }
 
-impl<C: Types> Node<C> {
+impl<C: Types, S: AsyncStateMachine<C>> Node<C, S> {
     /// Starts replica `id` on what its stores hold. Its election timeouts come from `seed`.
     ///
     /// # Errors
@@ -55,19 +65,18 @@ impl<C: Types> Node<C> {
     pub async fn start<T: Transport<C>>(
         (id, settings): (C::NodeId, Settings),
         (executor, seed): (Rc<dyn Executor>, u64),
-        (store, mut content): (impl LogStore<C>, LogContent<C>),
-        state: impl AsyncStateMachine<C>,
+        (store, content): (impl LogStore<C>, LogContent<C>),
+        state: S,
         transport: T,
-    ) -> Result<Rc<Node<C>>> {
-        let logged = content.entries.values().rev().find_map(|entry| entry.get_membership());
+    ) -> Result<Rc<Self>> {
+        let logged = content.entries.values().rev().find_map(|entry| match &entry.payload {
+            EntryPayload::Membership(membership) => Some(membership),
+            _ => None,
+        });
         let voters = logged.unwrap_or(state.applied().membership.membership()).voter_ids().count();
-        // A leader has to be elected again: if its log went back in time, it would give new entries the IDs of committed ones.
-        if let Some(vote) = content.vote.as_mut().filter(|vote| vote.leader_id.node_id == id)
-            && voters > 1
-        {
-            vote.committed = false;
-        }
-        let config = Arc::new(Config {
+        // The only voter leads again at once. Other former leaders must not depose their successors, and go through pre-vote.
+        let resumes = voters == 1 && content.vote.as_ref().is_some_and(|it| it.committed && it.leader_id.node_id == id);
+        let config = Arc::new(openraft::Config {
             heartbeat_interval: settings.heartbeat_ms,
             election_timeout_min: settings.election_ms.0,
             election_timeout_max: settings.election_ms.1,
@@ -75,32 +84,43 @@ impl<C: Types> Node<C> {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries),
             max_in_snapshot_log_to_keep: settings.kept_entries,
             enable_elect: false,
-            ..Config::default()
+            enable_leader_restore: Some(resumes),
+            backoff: Some(BACKOFF.to_owned()),
+            // A follower's log goes back when its host starts from an old image.
+            allow_log_reversion: Some(true),
+            // The core must not wait for a state machine that waits for the disk.
+            enable_unbounded_state_machine_buffer: Some(true),
+            ..openraft::Config::default()
         });
         let driver = Driver::new(executor.clone(), seed);
         let flushes = store.write_behind().unwrap_or_else(|| Flushes::new(executor.clone()));
         let log = Log { store, flushes: flushes.clone(), content: Rc::new(RefCell::new(content)) };
         let machine =
             Machine { snapshot: Rc::new(RefCell::new(state.loaded_snapshot())), flushes: flushes.clone(), state };
-        let heartbeat = Duration::from_millis(settings.heartbeat_ms);
+        let retry = Duration::from_millis(settings.retry_ms);
         let network =
-            Network { transport: transport.clone(), executor: executor.clone(), flushes: flushes.clone(), heartbeat };
+            Network { transport: transport.clone(), executor: executor.clone(), flushes: flushes.clone(), retry };
         let raft = driver.within(Raft::new(id, config, network, log, machine)).await.map_err(out_of_service)?;
         let node = Rc::new(Node { raft, driver, settings, flushes, heard: Cell::new(executor.now()) });
+        if resumes {
+            // That election waits for neither the disk nor the network. If it fails, an ordinary one follows.
+            node.within(retry, node.metrics().wait_until(|now| now.state == ServerState::Leader)).await;
+        }
         executor.spawn(Box::pin(Node::pre_vote(Rc::downgrade(&node), transport)));
         Ok(node)
     }
 
     /// Pre-vote: allows elections only while a quorum misses its leader. Cost: no message while a leader is heard.
-    async fn pre_vote(node: Weak<Node<C>>, transport: impl Transport<C>) {
+    async fn pre_vote(node: Weak<Self>, transport: impl Transport<C>) {
+        let mut is_allowed = false;
         while let Some(node) = node.upgrade().filter(|node| node.flushes.check_running().is_ok()) {
             // An election that waits for this disk must not be overtaken by the next one.
             if !node.flushes.is_idle() {
                 node.heard.set(node.driver.executor.now());
             }
-            let period = Duration::from_millis(node.settings.heartbeat_ms / 2);
+            let period = Duration::from_millis(node.settings.retry_ms / 2);
             let may_elect = node.misses_leader() && {
-                let (own, members) = (node.raft.server_metrics().borrow().id.clone(), node.members());
+                let (own, members) = (node.raft.server_metrics().borrow_watched().id.clone(), node.members());
                 let voters = node.voters();
                 let asked = voters
                     .iter()
@@ -111,7 +131,10 @@ impl<C: Types> Node<C> {
                 let configurations = members.membership().get_joint_config();
                 configurations.iter().all(|voters| 2 * voters.intersection(&agreeing).count() > voters.len())
             };
-            node.raft.runtime_config().elect(may_elect);
+            // Each call wakes openraft's core.
+            if std::mem::replace(&mut is_allowed, may_elect) != may_elect {
+                node.raft.runtime_config().elect(may_elect);
+            }
             let pause = node.driver.executor.sleep(period);
             drop(node);
             pause.await;
@@ -121,24 +144,27 @@ impl<C: Types> Node<C> {
     /// Whether no leader has been heard for long, and this isn't one.
     pub fn misses_leader(&self) -> bool {
         let silence = self.driver.executor.now().saturating_duration_since(self.heard.get());
-        silence >= Duration::from_millis(self.settings.missed_heartbeats * self.settings.heartbeat_ms)
-            && !self.is_leader()
-            && self.flushes.is_idle()
+        silence >= Duration::from_millis(self.settings.silence_ms) && !self.is_leader() && self.flushes.is_idle()
     }
 
     /// Whether Raft has it as the leader. It may have been deposed without knowing: see [`Node::confirm`].
     pub fn is_leader(&self) -> bool {
-        self.raft.server_metrics().borrow().state == ServerState::Leader
+        self.raft.server_metrics().borrow_watched().state == ServerState::Leader
     }
 
-    /// The openraft instance, for its metrics.
-    pub fn raft(&self) -> &Raft<C> {
-        &self.raft
+    /// Watches its role, vote and leader.
+    pub fn metrics(&self) -> WatchReceiverOf<Config<C>, RaftServerMetrics<Config<C>>> {
+        self.raft.server_metrics()
+    }
+
+    /// The last entry that is applied.
+    pub fn last_applied(&self) -> Option<LogId<C::NodeId>> {
+        self.raft.metrics().borrow_watched().last_applied.clone()
     }
 
     /// The newest membership in its log.
-    pub fn members(&self) -> Arc<StoredMembership<C::NodeId, C::Node>> {
-        Arc::clone(&self.raft.server_metrics().borrow().membership_config)
+    pub fn members(&self) -> Arc<Members<C::NodeId, C::Node>> {
+        Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config)
     }
 
     /// The voters; during joint consensus, those of both configurations.
@@ -152,30 +178,30 @@ impl<C: Types> Node<C> {
     ///
     /// # Errors
     /// `IO`: this one is out of service; `UNREACH`: its store hangs or has failed.
-    pub async fn receive(&self, message: Message<C>) -> Result<Reply<C::NodeId>> {
+    pub async fn receive(&self, message: Message<C>) -> Result<Reply<C>> {
         let (raft, hear) = (&self.raft, || self.heard.set(self.driver.executor.now()));
         let durable = |index| self.flushes.wait_unless_hung(self.flushes.ticket_of(index));
         let reply = async {
             Ok(match message {
                 Message::Append(request) => {
-                    let last = request.entries.last().map(|entry| &entry.log_id).or(request.prev_log_id.as_ref());
-                    let last_index = last.map(|last| last.index);
-                    let reply = self.in_time(raft.append_entries(request)).await?;
-                    if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+                    let last = request.last_log_id();
+                    let reply = AppendReply::new::<C>(self.in_time(raft.append_entries(request)).await?, &last);
+                    if !matches!(reply, AppendReply::HigherVote(_)) {
                         hear();
                     }
-                    durable(last_index).await?;
+                    durable(last.map(|last| last.index)).await?;
                     Reply::Append(reply)
                 }
                 Message::Vote(request) => {
-                    let reply = self.in_time(raft.vote(request)).await?;
+                    let reply = self.in_time(raft.vote(VoteRequest::new(request.vote, request.last_log_id))).await?;
                     durable(None).await?;
                     Reply::Vote(reply)
                 }
                 Message::Snapshot { vote, meta, state } => {
                     hear();
-                    let reply =
-                        self.in_time(raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state })).await?;
+                    let reply = self
+                        .in_time(raft.install_full_snapshot(vote, Snapshot::<C> { meta, snapshot: *state }))
+                        .await?;
                     durable(None).await?;
                     Reply::Snapshot(reply)
                 }
@@ -223,15 +249,37 @@ impl<C: Types> Node<C> {
     /// Proposes a change at once, so proposals are logged in the order of the calls. Resolves to whether it took effect.
     ///
     /// # Errors
-    /// Here, `IO`: the replica has ended. In the outcome also `NOTLEADER`, which doesn't say whether it takes effect.
-    pub fn propose(&self, proposal: C::D) -> Result<impl Future<Output = Result<bool>> + use<C>> {
-        let sent = self.driver.within(self.raft.client_write_ff(proposal)).now_or_never();
-        let outcome = sent.ok_or_else(|| out_of_service("its queue is full"))?.map_err(out_of_service)?;
+    /// Here, `IO`: the replica has ended. In the outcome also `NOTLEADER`, which doesn't say whether it takes effect, and `AGAIN`: it
+    /// wasn't logged, since no quorum has answered this leader within the election timeout.
+    pub fn propose(&self, proposal: C::Proposal) -> Result<impl Future<Output = Result<bool>> + use<C, S>> {
+        let (responder, outcome) = ProgressResponder::complete_only();
+        // Otherwise a Tokio task that has used up its budget would find the queue full.
+        let sent = self.driver.within(unconstrained(self.raft.client_write_ff(proposal, Some(responder))));
+        sent.now_or_never().ok_or_else(|| out_of_service("its queue is full"))?.map_err(out_of_service)?;
         Ok(outcome.map(|outcome| match outcome.map_err(out_of_service)? {
             Ok(response) => Ok(response.data),
-            Err(ClientWriteError::ForwardToLeader(_)) => Err(not_leader()),
+            Err(ClientWriteError::ForwardToLeader(refusal)) if refusal.reason == ForwardReason::LeaseExpired => {
+                Err(Der::AGAIN.err("no quorum answers the leader"))
+            }
+            Err(ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_)) => Err(not_leader()),
             Err(error) => Err(out_of_service(error)),
         }))
+    }
+
+    /// As [`Node::propose`], but waits for a quorum as long as Raft has this one as the leader. Later proposals may overtake it.
+    ///
+    /// # Errors
+    /// `IO`, `NOTLEADER`.
+    pub async fn commit(&self, proposal: C::Proposal) -> Result<bool> {
+        loop {
+            match self.propose(proposal.clone())?.await {
+                Err(error) if error.code() == Der::AGAIN => {}
+                outcome => return outcome,
+            }
+            if self.confirm().await.is_err() {
+                self.driver.executor.sleep(Duration::from_millis(self.settings.retry_ms)).await;
+            }
+        }
     }
 
     /// Read index: makes sure that no other replica leads, and that all committed entries are applied.
@@ -239,7 +287,11 @@ impl<C: Types> Node<C> {
     /// # Errors
     /// `NOTLEADER`.
     pub async fn confirm(&self) -> Result<()> {
-        self.driver.within(self.raft.ensure_linearizable()).await.map(drop).map_err(|_| not_leader())
+        self.driver
+            .within(self.raft.ensure_linearizable(ReadPolicy::ReadIndex))
+            .await
+            .map(drop)
+            .map_err(|_| not_leader())
     }
 
     /// Adds a replica that doesn't vote, and waits until it has caught up.
@@ -277,12 +329,12 @@ impl<C: Types> Node<C> {
 
     /// Whether it has ended.
     pub fn has_ended(&self) -> bool {
-        self.raft.metrics().borrow().running_state.is_err()
+        self.raft.metrics().borrow_watched().running_state.is_err()
     }
 
     /// Why it has ended, unless it was stopped.
     pub fn failure(&self) -> Option<String> {
-        match &self.raft.metrics().borrow().running_state {
+        match &self.raft.metrics().borrow_watched().running_state {
             Ok(()) | Err(Fatal::Stopped) => None,
             Err(fatal) => Some(fatal.to_string()),
         }
@@ -300,7 +352,7 @@ fn not_leader() -> Error {
     Der::NOTLEADER.err("this replica is not the leader")
 }
 
-fn not_changed<I: openraft::NodeId, E: std::fmt::Display>(error: RaftError<I, E>) -> Error {
+fn not_changed(error: impl std::fmt::Display) -> Error {
     Der::NOTLEADER.err(format!("the replicas were not changed: {error}"))
 }
 

@@ -3,18 +3,20 @@
 //! openraft asks for them by functions without arguments. So whatever polls it goes through [`Driver::within`], which sets a
 //! thread-local to the replica's driver.
 
+use crate::watch::Watch;
 use futures_channel::oneshot;
-use futures_util::FutureExt;
-use futures_util::future::{Either, LocalBoxFuture, NeverError, select};
-use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
-use openraft_rand::rngs::StdRng;
-use openraft_rand::{RngCore, SeedableRng};
+use futures_util::future::{Either, LocalBoxFuture, select};
+use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::future::{Future, poll_fn};
+use std::io::ErrorKind;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 thread_local! {
@@ -85,7 +87,7 @@ impl Driver {
 }
 
 /// The runtime as openraft knows it.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct DriverRuntime;
 
 /// A time of the runtime's clock.
@@ -95,6 +97,14 @@ pub struct Time(Instant);
 impl openraft::Instant for Time {
     fn now() -> Time {
         Time(CURRENT.with_borrow(|current| current.as_ref().map_or_else(Instant::now, |driver| driver.executor.now())))
+    }
+
+    fn checked_add(&self, duration: Duration) -> Option<Time> {
+        self.0.checked_add(duration).map(Time)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Time> {
+        self.0.checked_sub(duration).map(Time)
     }
 }
 
@@ -134,17 +144,36 @@ impl Sub for Time {
     }
 }
 
+/// A future, and the sleep that ends the wait for it.
+pub struct Timeout<F> {
+    work: Pin<Box<F>>,
+    expiry: LocalBoxFuture<'static, ()>,
+}
+
+impl<F: Future> Future for Timeout<F> {
+    type Output = Result<F::Output, ErrorKind>;
+
+    fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        match self.work.as_mut().poll(task) {
+            Poll::Ready(outcome) => Poll::Ready(Ok(outcome)),
+            Poll::Pending => self.expiry.as_mut().poll(task).map(|()| Err(ErrorKind::TimedOut)),
+        }
+    }
+}
+
 impl AsyncRuntime for DriverRuntime {
     type JoinError = oneshot::Canceled;
     type JoinHandle<T: OptionalSend + 'static> = oneshot::Receiver<T>;
     type Sleep = LocalBoxFuture<'static, ()>;
     type Instant = Time;
-    type TimeoutError = Infallible;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = NeverError<T>;
+    type TimeoutError = ErrorKind;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
     type ThreadLocalRng = StdRng;
-    type OneshotSender<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotSender<T>;
-    type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;
-    type OneshotReceiver<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotReceiver<T>;
+    // Tokio's channels and locks work on any executor.
+    type Mpsc = TokioMpsc;
+    type Watch = Watch;
+    type Oneshot = TokioOneshot;
+    type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 
     fn spawn<T>(future: T) -> oneshot::Receiver<T::Output>
     where
@@ -169,13 +198,12 @@ impl AsyncRuntime for DriverRuntime {
         Self::sleep(deadline - <Time as openraft::Instant>::now())
     }
 
-    /// Never expires: openraft would drop an append that takes longer than a heartbeat. RPCs get their timeouts in `network`.
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(_duration: Duration, future: F) -> NeverError<F> {
-        future.never_error()
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Timeout<F> {
+        Timeout { work: Box::pin(future), expiry: Self::sleep(duration) }
     }
 
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(_deadline: Time, future: F) -> NeverError<F> {
-        future.never_error()
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Time, future: F) -> Timeout<F> {
+        Timeout { work: Box::pin(future), expiry: Self::sleep_until(deadline) }
     }
 
     fn is_panic(_error: &oneshot::Canceled) -> bool {
@@ -186,7 +214,11 @@ impl AsyncRuntime for DriverRuntime {
         StdRng::seed_from_u64(Driver::current().random.borrow_mut().next_u64())
     }
 
-    fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
-        TokioRuntime::oneshot()
+    fn new(_threads: usize) -> DriverRuntime {
+        DriverRuntime
+    }
+
+    fn block_on<F: Future<Output = T>, T>(&mut self, _future: F) -> T {
+        unreachable!("only openraft's own tests block a thread")
     }
 }

@@ -332,7 +332,7 @@ mod tests {
     /// Aim: what is stored changes only with a new version and its fixtures.
     #[test]
     fn stored_format() {
-        use crate::rsvc::types::released::{Applied, Types};
+        use crate::rsvc::types::released::{Applied, Entry, Payload};
         use daos_common::pool_map::{ComponentState, Spared, Wanted};
         daos_formats::Format::new("pool-service", FORMAT_VERSION)
             .variants::<ComponentState>()
@@ -341,7 +341,7 @@ mod tests {
             .variants::<Wanted>()
             .variants::<daos_common::health::Scope>()
             .variants::<PropValue>()
-            .variants::<openraft::EntryPayload<Types>>()
+            .variants::<Payload>()
             .record::<Meta>("meta")
             .record::<PoolMap>("map")
             .record::<Losses>("losses")
@@ -352,9 +352,9 @@ mod tests {
             .record::<Snapshot>("s/")
             .record::<ContHandle>("o/")
             .record::<Rank>("r/rank")
-            .record::<openraft::Vote<u32>>("r/vote")
-            .record::<openraft::LogId<u32>>("r/purged")
-            .record::<openraft::Entry<Types>>("r/entry/")
+            .record::<daos_raft::Vote<u32>>("r/vote")
+            .record::<daos_raft::LogId<u32>>("r/purged")
+            .record::<Entry>("r/entry/")
             .record::<Applied>("r/applied")
             .check();
     }

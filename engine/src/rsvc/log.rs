@@ -3,8 +3,7 @@
 use super::store::{Item, Store};
 use super::types::Types;
 use daos_common::Result;
-use daos_raft::{Flushes, LogContent, LogStore};
-use openraft::{Entry, Vote};
+use daos_raft::{Entry, Flushes, LogContent, LogStore, Vote};
 use std::rc::Rc;
 
 /// Keeps the log in a store.

@@ -5,8 +5,7 @@ use super::types::{Applied, Types};
 use daos_common::{Der, Result};
 use daos_datapath::runtime::mailbox::yield_now;
 use daos_failpoints::planted::{self, Bug};
-use daos_raft::AsyncStateMachine;
-use openraft::{Entry, Snapshot};
+use daos_raft::{AsyncStateMachine, Entry, Snapshot};
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -52,10 +51,10 @@ impl AsyncStateMachine<Types> for Machine {
 
     async fn snapshot(&self) -> Result<Snapshot<Types>> {
         self.log_bytes.set(0);
-        Ok(self.applied().snapshot(self.store.image().clone()))
+        Ok(self.applied().snapshot::<Types>(self.store.image().clone()))
     }
 
     async fn install(&self, snapshot: &Snapshot<Types>) -> Result<()> {
-        self.store.install((*snapshot.snapshot).clone()).await
+        self.store.install(snapshot.snapshot.clone()).await
     }
 }

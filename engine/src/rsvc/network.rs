@@ -5,12 +5,11 @@ use super::snapshot::{self, Chunk, ChunkReply};
 use super::types::{Image, Types};
 use crate::membership::cluster::Cluster;
 use daos_common::{Der, Rank, Result};
-use daos_raft::{Message, Transport};
+use daos_raft::{AppendRequest, Message, SnapshotMeta, SnapshotReply, Transport, Vote, VoteRequest};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::pool::ReplicateRequest;
-use openraft::raft::{AppendEntriesRequest, SnapshotResponse, VoteRequest};
-use openraft::{EmptyNode, SnapshotMeta, Vote};
+use openraft::EmptyNode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -25,7 +24,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(4);
 /// A request of one replica to another. The first four are [`Message`]'s; engines before wire version 22 refuse the rest with `PROTO`.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
-    Append(AppendEntriesRequest<Types>),
+    Append(AppendRequest<Types>),
     Vote(VoteRequest<u32>),
     Snapshot {
         vote: Vote<u32>,
@@ -70,7 +69,7 @@ impl Network {
             };
             match wire::decode(&reply)? {
                 ChunkReply::Continue(key) => after = key,
-                ChunkReply::Done(vote) => return wire::encode(&SnapshotResponse { vote }),
+                ChunkReply::Done(vote) => return wire::encode(&SnapshotReply::<Types> { vote }),
             }
         }
     }

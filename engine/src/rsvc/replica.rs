@@ -4,7 +4,8 @@
 //! it proposed. [`Replica::settled`] waits until all of it is committed, and nothing is answered before. If a proposal is lost to
 //! another leader, so is everything built on it, since proposals are guarded (`daos_raft`), and this leader's tenure ends.
 //!
-//! A *tenure* is the time from taking over until such a loss. One Raft term may have several.
+//! A *tenure* is the time from taking over until such a loss. One Raft term may have several: a proposal is also lost if the leader has
+//! heard no quorum within the election timeout.
 
 use super::admission::{Priority, Space};
 use super::health::Health;
@@ -17,12 +18,13 @@ use super::types::{Image, Proposal, Records, Types, Write, Writes};
 use crate::membership::cluster::Cluster;
 use crate::node::state::Node;
 use daos_common::{Der, Error, Rank, Result};
-use daos_raft::{Message, Reply, Settings};
+use daos_raft::{Message, Reply, Settings, Snapshot, Vote};
 use daos_wire as wire;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, join_all, select};
-use openraft::{EmptyNode, ServerState, Snapshot, Vote};
+use openraft::rt::WatchReceiver;
+use openraft::{EmptyNode, ServerState};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -33,15 +35,16 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 const SETTINGS: Settings = Settings {
-    heartbeat_ms: 250,
+    heartbeat_ms: 375,
     election_ms: (750, 1500),
-    missed_heartbeats: 2,
+    silence_ms: 500,
+    retry_ms: 250,
     snapshot_entries: 1000,
     kept_entries: KEPT_ENTRIES,
 };
 /// How long new replicas may take to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a leader waits for a quorum before it counts as none.
+/// How long a leader waits for a quorum to store what it has logged, before it counts as none.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Between looks at the store.
 const LOOK: Duration = Duration::from_secs(1);
@@ -51,7 +54,7 @@ const LOG_BYTES: u64 = 16 << 20;
 /// A replica.
 pub struct Replica {
     pool: Uuid,
-    raft: Rc<daos_raft::Node<Types>>,
+    raft: Rc<daos_raft::Node<Types, Machine>>,
     node: Rc<Node>,
     network: Network,
     assembly: Assembly,
@@ -206,7 +209,7 @@ impl Replica {
     /// As [`Replica::change_members`].
     pub async fn settle_members(&self) -> Result<Option<(u64, Vec<Rank>)>> {
         self.change_in_time(&[], self.raft.finish_change()).await?;
-        let (known, applied) = (self.raft.members(), self.raft.raft().metrics().borrow().last_applied);
+        let (known, applied) = (self.raft.members(), self.raft.last_applied());
         let ranks = known.voter_ids().map(Rank).collect();
         Ok((*known.log_id() <= applied).then(|| (known.log_id().map_or(0, |id| id.index), ranks)))
     }
@@ -249,7 +252,7 @@ impl Replica {
     }
 
     async fn receive_chunk(&self, chunk: Chunk) -> Result<ChunkReply> {
-        let (vote, own) = (chunk.vote, self.raft.raft().server_metrics().borrow().vote);
+        let (vote, own) = (chunk.vote, self.raft.metrics().borrow_watched().vote);
         // A deposed leader must not disturb its successor's transfer.
         if own > vote {
             return Ok(ChunkReply::Done(own));
@@ -265,7 +268,7 @@ impl Replica {
 
     /// Whether the service has no other replica: this one leads as soon as it is asked to.
     pub fn is_alone(&self) -> bool {
-        self.raft.members().voter_ids().eq([self.raft.raft().server_metrics().borrow().id])
+        self.raft.members().voter_ids().eq([self.raft.metrics().borrow_watched().id])
     }
 
     /// Whether this one leads and has the newest records.
@@ -275,7 +278,7 @@ impl Replica {
 
     /// Waits until this one should take over, ending its tenure if another leads now; `false` when it has ended.
     pub async fn elected(&self) -> bool {
-        let mut metrics = self.raft.raft().server_metrics();
+        let mut metrics = self.raft.metrics();
         loop {
             // These metrics stay as they were at the end.
             if self.has_ended() {
@@ -318,18 +321,18 @@ impl Replica {
         // One that is restarted may lead on at once, with entries of its log that aren't agreed on yet, and will be. This comes behind
         // them, and changes nothing.
         let last = Proposal { base: u64::MAX, writes: Writes::default() };
-        let applied = self.raft.propose(last).map_err(|_| self.not_leader())?;
-        let mut metrics = self.raft.raft().server_metrics();
-        let term = metrics.borrow().vote;
+        let applied = self.raft.commit(last);
+        let mut metrics = self.raft.metrics();
+        let term = metrics.borrow_watched().vote;
         // An entry that another leader's snapshot replaces is never answered.
-        let deposed = metrics.wait_for(|now| now.vote != term).map(drop);
+        let deposed = metrics.wait_until(|now| now.vote != term).map(drop);
         if !matches!(select(pin!(applied), pin!(deposed)).await, Either::Left((Ok(_), _))) {
             return Err(self.not_leader());
         }
         let image = self.store.image().clone();
         let read = self.node.worker()?.run(move || Ok((image.applied.version, decode(image.to_records())?))).await?;
         // Another replica may have led meanwhile.
-        if self.raft.raft().server_metrics().borrow().vote == term && !self.is_stopped() {
+        if self.raft.metrics().borrow_watched().vote == term && !self.is_stopped() {
             Ok(read)
         } else {
             Err(self.not_leader())
@@ -463,6 +466,6 @@ impl Replica {
 }
 
 fn snapshot_message(vote: Vote<u32>, image: Image) -> Message<Types> {
-    let Snapshot { meta, snapshot } = image.applied.clone().snapshot::<Types>(image);
-    Message::Snapshot { vote, meta, state: snapshot }
+    let Snapshot::<Types> { meta, snapshot } = image.applied.clone().snapshot::<Types>(image);
+    Message::Snapshot { vote, meta, state: Box::new(snapshot) }
 }

@@ -5,9 +5,10 @@ use super::machine::SLICE_RECORDS;
 use super::types::{Applied, Image};
 use daos_common::{Der, Result};
 use daos_datapath::runtime::mailbox::yield_now;
+use daos_raft::{SnapshotMeta, Vote};
 use daos_wire as wire;
 use futures_util::lock::Mutex;
-use openraft::{EmptyNode, SnapshotMeta, Vote};
+use openraft::EmptyNode;
 use serde::{Deserialize, Serialize};
 
 /// Consecutive records of a snapshot.
@@ -89,10 +90,15 @@ pub(super) fn decode_whole(meta: SnapshotMeta<u32, EmptyNode>, bytes: &[u8]) -> 
 mod tests {
     use super::*;
     use crate::rsvc::types::Records;
+    use daos_raft::{Leader, LogId};
     use futures_util::FutureExt;
 
     fn image() -> Image {
-        let mut image = Image::at(Applied { log: Some(Default::default()), version: 7, ..Default::default() });
+        let mut image = Image::at(Applied {
+            log: Some(LogId::new(Leader { term: 0, node_id: 0 }, 0)),
+            version: 7,
+            ..Default::default()
+        });
         (0..5).for_each(|key| image.write(&vec![key].into(), Some(&vec![key; 100_000].into())));
         image
     }
@@ -114,7 +120,7 @@ mod tests {
             let after = after.map(|key| Blob::from(vec![key]));
             let records = image.chunk_after(after.as_ref());
             let mut added =
-                Box::pin(assembly.add(Chunk { vote: Vote::default(), applied: image.applied.clone(), after, records }));
+                Box::pin(assembly.add(Chunk { vote: Vote::new(0, 0), applied: image.applied.clone(), after, records }));
             std::iter::repeat_with(|| added.as_mut().now_or_never()).flatten().next().unwrap().unwrap()
         };
         for (after, has) in [(None, 1), (Some(4), 1), (Some(1), 3), (None, 3), (Some(3), 4)] {

@@ -1,30 +1,28 @@
 //! The Raft types of a pool service, and its replicated state.
 
 use super::blob::Blob;
-use daos_raft::MESSAGE_BYTES;
-use openraft::{EmptyNode, Entry};
+use daos_raft::{Entry, MESSAGE_BYTES};
+use openraft::EmptyNode;
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
 /// What a record counts beside its key and value; more than its encoding takes.
 const RECORD_BYTES: u64 = 64;
 
-openraft::declare_raft_types!(
-    /// Replicas are named by their ranks.
-    pub Types:
-        D = Proposal,
-        R = bool,
-        NodeId = u32,
-        Node = EmptyNode,
-        Entry = Entry<Types>,
-        SnapshotData = Image,
-        AsyncRuntime = daos_raft::DriverRuntime,
-);
+/// Replicas are named by their ranks.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Types;
 
-impl daos_raft::Types for Types {}
+impl daos_raft::Types for Types {
+    type NodeId = u32;
+    type Node = EmptyNode;
+    type Proposal = Proposal;
+    type State = Image;
+}
 
 /// How far the log has been applied.
 pub type Applied = daos_raft::Applied<u32, EmptyNode>;
@@ -41,6 +39,12 @@ pub struct Proposal {
     /// The version that they were derived from.
     pub(super) base: u64,
     pub(super) writes: Writes,
+}
+
+impl fmt::Display for Proposal {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} writes on version {}", self.writes.list.len(), self.base)
+    }
 }
 
 impl daos_raft::Guarded for Proposal {
@@ -114,7 +118,7 @@ impl Image {
     /// Moves past an entry, and returns the writes that are due; `None` if it has no effect on the records.
     pub(super) fn advance(&mut self, entry: Entry<Types>) -> Option<Writes> {
         let mut due = None;
-        self.applied.advance([entry], |proposal| {
+        self.applied.advance::<Types>([entry], |proposal| {
             due = Some(proposal.writes);
             true
         });
@@ -166,13 +170,18 @@ pub(super) fn record_bytes(key: &[u8], value: &[u8]) -> u64 {
 pub(crate) mod released {
     pub use super::Applied;
 
-    #[derive(serde::Serialize, serde::Deserialize)]
+    #[derive(Debug, serde::Serialize, serde::Deserialize)]
     pub struct Proposal {
         pub base: u64,
         pub writes: Vec<super::Write>,
     }
 
-    openraft::declare_raft_types!(
-        pub Types: D = Proposal, R = bool, NodeId = u32, Node = openraft::EmptyNode, SnapshotData = Vec<u8>,
-    );
+    pub type Payload = openraft::EntryPayload<Proposal, openraft::Membership<u32, openraft::EmptyNode>>;
+    pub type Entry = openraft::Entry<daos_raft::Leader<u32>, Payload>;
+
+    impl std::fmt::Display for Proposal {
+        fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            write!(out, "{self:?}")
+        }
+    }
 }

@@ -60,7 +60,8 @@ fn a_hundred_thousand_holders() {
         };
         join_all((0..MORE).map(&come_and_go)).await;
         let sent = scene.messages() - before;
-        assert!((8 * MORE..=8 * MORE + 10).contains(&sent), "{sent}");
+        // Meanwhile the pool service may poll each of the six targets, with two requests.
+        assert!((8 * MORE..=8 * MORE + 12).contains(&sent), "{sent}");
         for batch in readers.chunks(BATCH) {
             assert_eq!(scene.lock(table, writer).await, Outcome::Blocked(batch.into()));
             scene.unlock(table, batch).await;

@@ -8,7 +8,8 @@ use crate::rsvc::blob::Blob;
 use crate::rsvc::types::{Applied, Image, Types};
 use daos_common::{Rank, Result};
 use daos_raft::LogContent;
-use openraft::{Entry, LogIdOptionExt, Membership, StoredMembership, Vote};
+use daos_raft::{Entry, Vote};
+use openraft::{LogIdOptionExt, Membership, StoredMembership};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -95,7 +96,7 @@ impl Content {
     /// Commits the whole log, and makes this replica the only voter and the leader of a new term.
     pub fn stand_alone(&mut self) {
         self.image = self.latest();
-        let alone = Membership::new(vec![BTreeSet::from([self.rank.0])], ());
+        let alone = Membership::from(BTreeSet::from([self.rank.0]));
         self.image.applied.membership = StoredMembership::new(self.image.applied.log, alone);
         self.log.vote = Some(Vote::new_committed(self.log.vote.map_or(0, |vote| vote.leader_id.term) + 1, self.rank.0));
     }

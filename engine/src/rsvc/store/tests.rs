@@ -6,6 +6,7 @@ use super::*;
 use crate::node::service_disk::ServiceDisk;
 use crate::rsvc::types::{Applied, Proposal, Records, Types, released};
 use daos_common::{Rank, stored};
+use daos_raft::{Entry, Leader, LogId, Vote};
 use daos_vos::{Durability, PoolConfig, VosPool};
 use openraft::{EntryPayload, LogIdOptionExt};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -91,11 +92,14 @@ fn rig() -> (tempfile::TempDir, Arc<Disk>, Place) {
 }
 
 fn log_id(index: u64) -> LogId<u32> {
-    LogId::new(LeaderId::new(1, 0), index)
+    LogId::new(Leader { term: 1, node_id: 0 }, index)
 }
 
 fn entry(index: u64, write: Write) -> Entry<Types> {
-    Entry { log_id: log_id(index), payload: EntryPayload::Normal(Proposal { base: index, writes: vec![write].into() }) }
+    Entry::<Types> {
+        log_id: log_id(index),
+        payload: EntryPayload::Normal(Proposal { base: index, writes: vec![write].into() }),
+    }
 }
 
 /// Appends a write and applies it.
@@ -252,10 +256,8 @@ fn wedged_store(Place { path, pool, .. }: Place) -> Records {
         .map(|key| (key.to_be_bytes().to_vec(), None))
         .chain([(b"new".to_vec(), Some(vec![1]))])
         .collect();
-    let entry = Entry::<released::Types> {
-        log_id: log_id(6),
-        payload: EntryPayload::Normal(released::Proposal { base: 3, writes }),
-    };
+    let entry =
+        released::Entry { log_id: log_id(6), payload: EntryPayload::Normal(released::Proposal { base: 3, writes }) };
     let encoded = stored::encode(&entry).unwrap();
     assert!(stored::encode(&stored::decode::<Entry<Types>>(&encoded).unwrap()).unwrap() == encoded);
     put(b"r/entry/\0\0\0\0\0\0\0\x06", &encoded).unwrap();
@@ -292,7 +294,7 @@ fn vos_stores_are_converted() {
 #[test]
 fn stored_format() {
     daos_formats::Format::new("service-store", VERSION)
-        .variants::<EntryPayload<Types>>()
+        .variants::<daos_raft::Payload<Types>>()
         .record::<Item>("item")
         .check();
 }

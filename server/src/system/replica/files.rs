@@ -19,9 +19,10 @@ use super::types::{Entry, LogId, Vote};
 use crate::base::durable;
 use crate::system::state::{SCHEMA_VERSION, State};
 use daos_common::{Der, Error, Result};
-use openraft::{BasicNode, CommittedLeaderId, Membership, StoredMembership};
+use daos_raft::{Leader, Members};
+use openraft::{BasicNode, Membership};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -59,7 +60,7 @@ pub struct Image {
     /// The last entry that is in it.
     pub last: Option<LogId>,
     /// The replicas.
-    pub membership: StoredMembership<u64, BasicNode>,
+    pub membership: Members<u64, BasicNode>,
     /// The content.
     pub state: State,
 }
@@ -198,10 +199,9 @@ impl Files {
     pub fn found(&self, address: &str, database: Database, state: State, last: Option<LogId>) -> Result<Content> {
         let replica = new_replica();
         let term = last.map_or(0, |last| last.leader_id.term) + 1;
-        let last = LogId::new(CommittedLeaderId::new(term, replica), last.map_or(0, |last| last.index) + 1);
+        let last = LogId::new(Leader { term, node_id: replica }, last.map_or(0, |last| last.index) + 1);
         let nodes = BTreeMap::from([(replica, BasicNode::new(address))]);
-        let membership = Membership::new(vec![BTreeSet::from([replica])], nodes);
-        let membership = StoredMembership::new(Some(last), membership);
+        let membership = Members::new(Some(last), Membership::from(nodes));
         let image = Image { database, last: Some(last), membership, state };
         // A log of before would not fit the snapshot.
         remove(&self.dir.join(LOG))?;
@@ -490,7 +490,7 @@ mod tests {
             .variants::<MemberState>()
             .variants::<PoolState>()
             .variants::<Change>()
-            .variants::<openraft::EntryPayload<Types>>()
+            .variants::<daos_raft::Payload<Types>>()
             .record::<Header>("header")
             .record::<Image>("snapshot")
             .record::<Record>("log")

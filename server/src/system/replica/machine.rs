@@ -9,8 +9,8 @@ use super::types::{Entry, Types};
 use crate::system::state::{Change, State};
 use daos_common::{Der, Result};
 use daos_failpoints::planted::{self, Bug};
-use daos_raft::StateMachine;
-use openraft::{BasicNode, EntryPayload, Snapshot};
+use daos_raft::{Snapshot, StateMachine};
+use openraft::{BasicNode, EntryPayload};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -41,8 +41,9 @@ pub fn unpack(Image { last, membership, state, .. }: Image) -> (Applied, Arc<Sta
 /// Applies entries to a state; whether each took effect.
 pub fn apply(applied: &mut Applied, state: &mut Arc<State>, entries: Vec<Entry>) -> Vec<bool> {
     // A change that doesn't fit was refused before it was proposed; on the same version it fits here, too.
-    applied
-        .advance(entries, |proposal| proposal.change.is_some_and(|change| Arc::make_mut(state).apply(&change).is_ok()))
+    applied.advance::<Types>(entries, |proposal| {
+        proposal.change.is_some_and(|change| Arc::make_mut(state).apply(&change).is_ok())
+    })
 }
 
 impl Machine {
@@ -74,7 +75,7 @@ impl Machine {
     }
 
     fn current(&self) -> Snapshot<Types> {
-        self.applied().snapshot(State::clone(&self.state.borrow()))
+        self.applied().snapshot::<Types>(State::clone(&self.state.borrow()))
     }
 
     fn store(&self, affects: Option<Reach>) -> Result<()> {
@@ -122,7 +123,7 @@ impl StateMachine<Types> for Machine {
         self.store(None).map(|()| self.current())
     }
 
-    fn install(&self, Snapshot { meta, snapshot }: &Snapshot<Types>) -> Result<()> {
+    fn install(&self, Snapshot::<Types> { meta, snapshot }: &Snapshot<Types>) -> Result<()> {
         let (log, membership) = (meta.last_log_id, meta.last_membership.clone());
         self.applied.replace(Applied { log, membership, version: snapshot.version });
         self.state.replace(Arc::new(State::clone(snapshot)));

@@ -29,6 +29,7 @@ use log::{Log, Reach};
 use machine::Machine;
 use network::{Envelope, HELLO, Link, Message, Network, Presence};
 use openraft::BasicNode;
+use openraft::rt::WatchReceiver;
 use startup::{History, Startup};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -39,9 +40,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use types::{Proposal, Types};
 
 const SETTINGS: Settings = Settings {
-    heartbeat_ms: 500,
+    heartbeat_ms: 750,
     election_ms: (1000, 2000),
-    missed_heartbeats: 3,
+    silence_ms: 1500,
+    retry_ms: 500,
     snapshot_entries: 128,
     kept_entries: 32,
 };
@@ -50,7 +52,7 @@ const LEASE: Duration = Duration::from_millis(1500);
 /// The same for the only replica: nobody else can lead.
 const ALONE: Duration = Duration::from_secs(3600);
 /// Between renewals of the lease.
-const RENEWAL: Duration = Duration::from_millis(SETTINGS.heartbeat_ms / 2);
+const RENEWAL: Duration = Duration::from_millis(SETTINGS.retry_ms / 2);
 /// Between checks of the disk, and between attempts to return to service.
 const DISK_CHECK: Duration = Duration::from_secs(1);
 /// Checks for which one write may last. Then the replica leaves service, so that another can lead.
@@ -231,7 +233,7 @@ pub fn recover(place: &Place) -> Result<Content> {
 struct Replica<'a> {
     id: u64,
     place: &'a Place,
-    raft: Rc<Node<Types>>,
+    raft: Rc<Node<Types, Machine>>,
     executor: &'a dyn Executor,
     log: Log,
     machine: Machine,
@@ -316,7 +318,7 @@ impl Replica<'_> {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<bool> {
-        let outcome = self.raft.within(QUORUM_TIMEOUT, async { self.raft.propose(proposal)?.await }).await;
+        let outcome = self.raft.within(QUORUM_TIMEOUT, self.raft.commit(proposal)).await;
         let outcome = outcome.ok_or_else(|| Der::NOTLEADER.err("most replicas of the system database don't answer"))?;
         self.flushed().await?;
         outcome.map_err(|error| if error.code() == Der::NOTLEADER { not_leader() } else { error.at("system database") })
@@ -384,7 +386,7 @@ impl Replica<'_> {
 
     /// Publishes how this replica stands.
     async fn watch(&self) {
-        let mut metrics = self.raft.raft().server_metrics();
+        let mut metrics = self.raft.metrics();
         // The term in which it leads and has what former leaders promised.
         let mut caught_up = None;
         loop {
@@ -400,7 +402,7 @@ impl Replica<'_> {
             let asked = self.executor.now();
             let leads = leads && caught_up == Some(term) && self.confirm().await.is_ok();
             let leader = match leader {
-                Some(id) if id == self.id => Some(self.place.address.clone()).filter(|_| leads),
+                Some(id) if id == self.id => leads.then(|| self.place.address.clone()),
                 Some(id) => self.voters().get(&id).cloned().filter(|_| !self.raft.misses_leader()),
                 None => None,
             };

@@ -1,12 +1,12 @@
 //! Files against a model, and replicas that are killed, on real connections.
 
-use super::Place;
 use super::disk::Disk;
 use super::files::{Content, Database, FORMER, Files, LOG, Record, SNAPSHOT};
 use super::log::{Log, Reach, Store};
 use super::network::{Envelope, Message, Presence};
 use super::startup::History;
 use super::types::{Entry, LogId, Proposal, Vote};
+use super::{Place, SETTINGS};
 use crate::system::System;
 use crate::system::replica;
 use crate::system::state::{Change, State};
@@ -15,10 +15,9 @@ use daos_proto::control::status::status_of;
 use daos_proto::control::{Caller, Component};
 use daos_proto::ms::Letter;
 use daos_proto::ms::replicas_server::{Replicas, ReplicasServer};
-use daos_raft::LogStore;
+use daos_raft::{AppendRequest, Leader, LogStore, VoteRequest};
 use futures_util::FutureExt;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
-use openraft::{CommittedLeaderId, EntryPayload};
+use openraft::EntryPayload;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
@@ -31,7 +30,7 @@ use tonic::{Request, Response, Status};
 fn entry(index: u64, random: &mut StdRng) -> Entry {
     let values = BTreeMap::from([(format!("k{index}"), "x".repeat(random.random_range(1..200)))]);
     let payload = EntryPayload::Normal(Proposal { base: index, change: Some(Change::SetAttributes(values)) });
-    Entry { log_id: LogId::new(CommittedLeaderId::new(1, 1), index), payload }
+    Entry { log_id: LogId::new(Leader { term: 1, node_id: 1 }, index), payload }
 }
 
 /// Aim: whatever is cut off of the last record, all that was acknowledged before is there; a flipped bit anywhere is told
@@ -197,7 +196,8 @@ async fn a_new_replica_keeps_no_promises_of_the_old() {
     let letter = |database, to, message| serde_json::to_vec(&Envelope { database, to, message }).unwrap();
     let answer = system.answer(letter(None, None, Message::Hello)).await.unwrap();
     let own: Presence = serde_json::from_slice(&answer).unwrap();
-    let vote = |to| letter(own.database, Some(to), Message::Vote(VoteRequest::new(Vote::new(99, 5), None)));
+    let vote =
+        |to| letter(own.database, Some(to), Message::Vote(VoteRequest { vote: Vote::new(99, 5), last_log_id: None }));
     assert_eq!(system.answer(vote(own.replica ^ 1)).await.unwrap_err().code(), Der::UNREACH);
     system.answer(vote(own.replica)).await.unwrap();
 }
@@ -269,6 +269,28 @@ async fn a_new_host_replaces_one_that_is_no_longer_configured() {
     agree(&hosts[2..], &BTreeMap::from([("key".into(), "2".into())])).await;
 }
 
+/// Aim: a change that is asked for after the leader has lost its quorum is made when the quorum returns.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_waits_for_the_quorum() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = hosts(dir.path(), 3).await;
+    hosts.iter().for_each(Host::start);
+    until("three voters", || hosts.iter().all(|host| host.system().unwrap().standing().voters == 3)).await;
+    set(&hosts, "key", 1).await;
+    let system = leader(&hosts).await;
+    let others: Vec<&Host> = hosts.iter().filter(|host| !Arc::ptr_eq(&host.system().unwrap(), &system)).collect();
+    others.iter().for_each(|host| host.kill());
+    tokio::time::sleep(Duration::from_millis(SETTINGS.election_ms.1 + SETTINGS.heartbeat_ms)).await;
+
+    let change = Change::SetAttributes(BTreeMap::from([("key".to_owned(), "2".to_owned())]));
+    let returns = async {
+        tokio::time::sleep(Duration::from_millis(SETTINGS.heartbeat_ms)).await;
+        others[0].start();
+    };
+    let (state, ()) = tokio::join!(system.commit(|_| Ok(Some(change.clone()))), returns);
+    assert_eq!(state.unwrap().attributes["key"], "2");
+}
+
 async fn until(what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
@@ -313,12 +335,8 @@ fn messages_wait_for_their_entries() {
     let entries = [0, 1].map(|index| entry(index, &mut StdRng::seed_from_u64(0)));
     let vote = Vote::new_committed(1, 1);
     let passes = |more: &[Entry]| {
-        let request = AppendEntriesRequest {
-            vote,
-            prev_log_id: Some(entries[0].log_id),
-            entries: more.to_vec(),
-            leader_commit: None,
-        };
+        let request =
+            AppendRequest { vote, prev_log_id: Some(entries[0].log_id), entries: more.to_vec(), leader_commit: None };
         log.covers(Reach::of(&Message::Append(request))).now_or_never() == Some(Ok(()))
     };
     log.append(&entries[..1]).unwrap();
