@@ -4,7 +4,7 @@
 . "$(dirname "$0")/strict.sh"
 cd "$(dirname "$0")/.."
 goal=${1:-test}
-nextest=0.9.143
+nextest=0.9.155
 
 scripts/preflight.sh "$goal" || exit
 packages=(build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev libpmem-dev libisal-dev liburing-dev dpkg-dev

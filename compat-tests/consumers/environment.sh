@@ -20,8 +20,8 @@ python_with() { # python_with DIRECTORY PACKAGE...
 
 # PyTorch is conda-forge's, and LMCache comes without its packages for CUDA: those of PyPI would take several GB more.
 ai_python() {
-    local prefix=$cache/ai-python conda=(python=3.11 pip pytorch-cpu=2.13 numpy=2.2) lmcache=lmcache==0.5.7.post1
-    local others=(datasets==5.2.0 safetensors==0.8.0 pytest) needed
+    local prefix=$cache/ai-python conda=(python=3.11 pip pytorch-cpu=2.14 numpy=2.2) lmcache=lmcache==0.5.7.post1
+    local others=(datasets==5.3.0 safetensors==0.8.0 pytest) needed
     local packages="${conda[*]} $lmcache ${others[*]}"
     [ "$(cat "$prefix/.packages" 2>/dev/null)" != "$packages" ] || return 0
     command -v micromamba >/dev/null || fail "ai: PyTorch comes from conda-forge; install micromamba (https://mamba.readthedocs.io)"
@@ -44,7 +44,7 @@ fi
 for name; do
     case $name in
     pydaos) python_with pydaos-python setuptools wheel pytest numpy fsspec pandas pyarrow zarr dask ;;
-    s3) python_with s3-python boto3==1.43.11 pytest ;;
+    s3) python_with s3-python boto3==1.45.14 pytest ;;
     ai) ai_python ;;
     pjdfstest)
         [ -x "$cache/pjdfstest/bin/pjdfstest" ] ||

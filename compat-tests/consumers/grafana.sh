@@ -2,7 +2,8 @@
 # grafana.sh: the dashboard has what Grafana's makers say that dashboards have (grafana-foundation-sdk), and nothing else.
 . "$(dirname "$0")/../../scripts/strict.sh"
 cd "$(dirname "$0")/../.."
-command -v npm > /dev/null || scripts/install.sh npm
+node=$(node --print 'parseInt(process.versions.node)' 2>/dev/null) || node=0
+[ "$node" -ge 26 ] || exec scripts/cannot-run.sh "the dashboard's schema" "it needs Node.js 26 or later, with npm"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cat - packaging/grafana/daos.json > "$work/dashboard.ts" <<'END'
@@ -21,6 +22,6 @@ type Panels = (Of<'stat', Stat> | Of<'gauge', Gauge> | Of<'timeseries', TimeSeri
 export const dashboard: Plain<Omit<Dashboard, 'panels'> & { panels: Panels }> =
 END
 cd "$work"
-npm install --silent --no-audit --no-fund @grafana/grafana-foundation-sdk@0.0.21 typescript@5
-npx tsc --noEmit --strict --skipLibCheck --target es2022 --module nodenext dashboard.ts
+npm install --silent --no-audit --no-fund @grafana/grafana-foundation-sdk@0.0.21 typescript@7
+npx tsc --noEmit --strict --skipLibCheck --target esnext --module nodenext dashboard.ts
 echo "grafana.sh: the dashboard is as it should be"
