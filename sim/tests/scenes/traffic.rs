@@ -66,11 +66,12 @@ impl File {
     }
 }
 
-/// The bytes that each endpoint sends or pulls during some work.
+/// The bytes that each client and target sends or pulls during some work. The services' traffic has its own schedule.
 async fn bytes_during(scene: &Scene, work: impl Future) -> Vec<u64> {
     let before = BTreeMap::from_iter(scene.world.network.sent());
     work.await;
-    let after = scene.world.network.sent().into_iter();
+    let after =
+        scene.world.network.sent().into_iter().filter(|(name, _)| name.contains("client") || name.contains("target"));
     after.map(|(name, sent)| sent.bytes - before.get(&name).map_or(0, |sent| sent.bytes)).collect()
 }
 
