@@ -5,6 +5,7 @@ import datetime
 import hashlib
 import socket
 import zlib
+from email.header import decode_header
 from unittest import mock
 
 import pytest
@@ -92,6 +93,19 @@ def test_headers_in_a_presigned_url(s3, bucket):
     assert (read(s3, bucket, "k"), s3.head_object(Bucket=bucket, Key="k")["Metadata"]) == (b"data", {"a": "b"})
     url = presigned("PUT", f"/{bucket}/k?x-amz-checksum-crc32={crc32(b'data')}")
     assert [fetch("PUT", url, body)[0] for body in [b"data", b"other"]] == [200, 400]
+
+
+def test_accents_in_headers(s3, bucket):
+    """Aim: a value that isn't ASCII is stored from a header or a presigned URL, can be asked for, and binds as a condition."""
+    path = f"/{bucket}/k"
+    for put in [lambda: send("PUT", path, b"data", {"x-amz-meta-a": "é"}),
+                lambda: fetch("PUT", presigned("PUT", f"{path}?x-amz-meta-a=%C3%A9"), b"data")]:
+        assert put()[0] == 200
+        [(stored, charset)] = decode_header(s3.head_object(Bucket=bucket, Key="k")["Metadata"]["a"])
+        assert stored.decode(charset) == "é"
+    told = s3.get_object(Bucket=bucket, Key="k", ResponseContentDisposition="é")["ContentDisposition"]
+    assert told.encode("latin-1").decode() == "é"
+    assert send("PUT", path, b"other", {"If-Match": '"é"'})[0] == 412
 
 
 def test_presigned_urls_of_version_2(s3, bucket):

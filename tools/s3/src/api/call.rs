@@ -7,9 +7,9 @@ use super::checksums;
 use super::headers::STORED;
 use crate::auth::payload::Trailer;
 use crate::auth::{Signer, is_header_or_signature};
-use crate::base::request::{canonical_query, joined, parameters};
+use crate::base::request::{canonical_query, header_value, joined, parameters};
 use http::request::Parts;
-use http::{Extensions, HeaderMap, HeaderValue, Uri, header};
+use http::{Extensions, HeaderMap, HeaderName, Uri, header};
 use s3s::dto::Range;
 use s3s::{S3Request, S3Result, s3_error};
 use std::sync::{Arc, OnceLock};
@@ -37,9 +37,10 @@ impl Call {
     /// # Errors
     /// InvalidURI: the query is too long.
     pub fn begin(request: &mut Parts, signer: Signer) -> S3Result<Arc<Call>> {
-        let value = |name: &str| HeaderValue::try_from(joined(&request.headers, name)?).ok();
-        request.headers =
-            request.headers.keys().filter_map(|name| Some((name.clone(), value(name.as_str())?))).collect();
+        let whole = |name: &HeaderName| {
+            Ok((name.clone(), header_value(&joined(&request.headers, name.as_str()).unwrap_or_default())?))
+        };
+        request.headers = request.headers.keys().map(whole).collect::<S3Result<_>>()?;
         checksums::remove_placeholder(&request.uri, &mut request.headers);
         // Several ranges, or none that parses, get the whole object with status 200 (RFC 9110, section 14.2).
         if joined(&request.headers, "range").is_some_and(|range| Range::parse(&range).is_err()) {

@@ -2,7 +2,7 @@
 
 use super::gateway::Gateway;
 use super::{checksums, headers, transfer};
-use crate::base::request::{parameter, text};
+use crate::base::request::{header_value, parameter, text};
 use crate::store::bucket::Right;
 use crate::store::conditions::last_modified;
 use crate::store::object::{Info, Object};
@@ -112,7 +112,7 @@ fn select<T>(
     let bytes = match bytes.filter(|bytes| !bytes.is_empty()) {
         Some(bytes) => {
             let range = format!("bytes {}-{}/{}", bytes.start, bytes.end - 1, info.size);
-            told.insert(header::CONTENT_RANGE, value(&range)?);
+            told.insert(header::CONTENT_RANGE, header_value(&range)?);
             bytes
         }
         None if part.is_some() => 0..0,
@@ -124,7 +124,7 @@ fn select<T>(
     for name in headers::STORED {
         let asked = parameter(&request.uri, &format!("response-{name}"));
         if let Some(text) = asked.as_ref().or(info.attributes.headers.get(name)) {
-            told.insert(HeaderName::from_static(name), value(text)?);
+            told.insert(HeaderName::from_static(name), header_value(text)?);
         }
     }
     if request.headers.contains_key("x-amz-checksum-mode") && bytes == (0..info.size) {
@@ -137,7 +137,7 @@ fn select<T>(
 fn validators(info: &Info) -> S3Result<HeaderMap> {
     let mut date = Vec::new();
     last_modified(info).format(TimestampFormat::HttpDate, &mut date).map_err(S3Error::internal_error)?;
-    let (etag, date) = (value(&format!("\"{}\"", info.etag))?, value(&String::from_utf8_lossy(&date))?);
+    let (etag, date) = (header_value(&format!("\"{}\"", info.etag))?, header_value(&String::from_utf8_lossy(&date))?);
     Ok(HeaderMap::from_iter([(header::ETAG, etag), (header::LAST_MODIFIED, date)]))
 }
 
@@ -163,8 +163,4 @@ fn part_range(info: &Info, number: i32, told: &mut HeaderMap) -> S3Result<Range<
         (first, start) = (first + count, offset(count));
     }
     Err(s3_error!(InvalidPart, "The object has no part {number}."))
-}
-
-fn value(text: &str) -> S3Result<HeaderValue> {
-    HeaderValue::from_str(text).map_err(|_| s3_error!(InvalidArgument, "{text:?} can't be the value of a header."))
 }

@@ -1,8 +1,8 @@
 //! Presigned URLs: their parameters, and the headers that SDKs move into their query.
 
-use crate::base::request::{joined, parameter, parameters};
+use crate::base::request::{header_value, joined, parameter, parameters};
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Uri};
+use http::{HeaderName, Uri};
 use s3s::{S3Result, s3_error};
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ pub fn restore_headers(request: &mut Parts) -> S3Result<Vec<HeaderName>> {
         if names.len() == HEADERS_MAX {
             return Err(s3_error!(InvalidArgument, "A query has at most {HEADERS_MAX} headers."));
         }
-        let (Ok(name), Ok(value)) = (HeaderName::try_from(&name), HeaderValue::try_from(&text)) else {
+        let (Ok(name), Ok(value)) = (HeaderName::try_from(&name), header_value(&text)) else {
             return Err(s3_error!(InvalidArgument, "The parameter {name:?} has characters that a header can't have."));
         };
         if joined(&request.headers, name.as_str()).is_some_and(|sent| sent != text) {

@@ -1,6 +1,7 @@
 //! Query parameters, header values and host names of a request, as text.
 
 use http::{HeaderMap, HeaderValue, Uri};
+use s3s::{S3Result, s3_error};
 use std::borrow::Cow;
 
 /// The decoded parameters of a query.
@@ -30,6 +31,16 @@ pub fn canonical_query(parameters: impl Iterator<Item = (String, String)>) -> St
 pub fn text(value: &HeaderValue) -> Cow<'_, str> {
     let bytes = value.as_bytes();
     str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), Cow::Borrowed)
+}
+
+/// Text as the value of a header, in UTF-8.
+///
+/// # Errors
+/// InvalidArgument: it has control characters.
+pub fn header_value(text: &str) -> S3Result<HeaderValue> {
+    // From a string, `http` takes only ASCII.
+    HeaderValue::from_bytes(text.as_bytes())
+        .map_err(|_| s3_error!(InvalidArgument, "{text:?} can't be the value of a header."))
 }
 
 /// All values of a header, as one list.
