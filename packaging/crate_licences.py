@@ -38,16 +38,23 @@ def texts(package: dict) -> list:
     folders = os.walk(Path(package["manifest_path"]).parent)
     files = sorted(Path(folder, name) for folder, _, names in folders for name in names)
     licences = [file for file in files if LICENCE_FILE.match(file.name) or LICENCE_DIRECTORY.match(file.parent.name)]
-    found = [file.read_text("utf-8", "replace").strip() for file in licences]
-    return found or [standard_text(package)]
+    return [file.read_text("utf-8", "replace").strip() for file in licences]
+
+
+def shared_texts(package: dict, packages: list) -> list:
+    """The licence files of another crate that has the same repository and licence."""
+    origin = (package["repository"], package["license"])
+    siblings = (texts(other) for other in packages if all(origin) and (other["repository"], other["license"]) == origin)
+    return next(filter(None, siblings), [])
 
 
 def main() -> None:
     crates: dict = {}
-    for package in dependencies(json.loads(sys.stdin.buffer.read())):
+    packages = dependencies(json.loads(sys.stdin.buffer.read()))
+    for package in packages:
         # The MPL asks that recipients are told where the source is.
         heading = f"{package['name']} {package['version']} ({package['license']}) {package['repository'] or ''}"
-        for text in texts(package):
+        for text in texts(package) or shared_texts(package, packages) or [standard_text(package)]:
             crates.setdefault(text, []).append(heading.strip())
     for text, names in crates.items():
         sys.stdout.buffer.write("\n".join(["=" * 80, *names, "", text, "", ""]).encode())
