@@ -4,6 +4,7 @@ use crate::dfuse::{Mount, there_is_fuse, there_is_multi_user_fuse, wait_until};
 use crate::harness::{Stopped, System, compile, text, tree};
 use crate::mount_leases::QUIET;
 use crate::snap_directory::succeeds;
+use daos_launcher::{Cluster, Directory};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
@@ -179,6 +180,23 @@ fn a_mount_at_boot() {
         sleep 6; dmg system start >/dev/null; wait $mounting
         trap 'fusermount3 -uz late' EXIT
         awk '/open files/ { exit $4 <= 200 }' /proc/$(pgrep -f "detached $PWD/late")/limits"#,
+    );
+}
+
+/// Aim: a mount also waits for a server that listens, but hasn't opened its system database.
+#[test]
+fn a_mount_waits_for_the_management_service() {
+    if !there_is_fuse() {
+        return;
+    }
+    let mut cluster = Cluster::new(Directory::in_memory(), &[1]);
+    cluster.boot_unformatted();
+    succeeds(
+        &cluster,
+        r#"mkdir early
+        dfuse "$PWD/early" -o mount_timeout=200 2>said & mounting=$!
+        sleep 3; dmg storage format >/dev/null; wait $mounting
+        fusermount3 -uz early"#,
     );
 }
 

@@ -77,10 +77,12 @@ impl Server {
         }
         let system = self.system.read().unwrap_or_else(PoisonError::into_inner);
         system.clone().ok_or_else(|| {
-            let failed = self.instances.first().map(|it| it.status()).filter(|it| it.state == MemberState::Errored);
-            let cause = match failed {
-                Some(status) => format!("engine 0 has failed: {}", status.info),
-                None => "the storage of engine 0 isn't formatted; run `dmg storage format`".to_owned(),
+            let cause = match self.instances.first().map(|it| it.status()) {
+                Some(status) if status.state == MemberState::Errored => format!("engine 0 has failed: {}", status.info),
+                Some(status) if status.state == MemberState::AwaitFormat => {
+                    "the storage of engine 0 isn't formatted; run `dmg storage format`".to_owned()
+                }
+                _ => "the storage of engine 0 hasn't been opened; try again".to_owned(),
             };
             Der::NO_SERVICE.err(format!("the management service isn't up yet: {cause}"))
         })

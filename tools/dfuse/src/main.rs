@@ -132,7 +132,7 @@ fn serve(options: &Options) -> Result<()> {
 
 /// Repeats a step while the agent, the servers or the pool may be yet to start.
 fn until_reachable<T>(deadline: Instant, step: impl Fn() -> Result<T>) -> Result<T> {
-    const PASSING: [Der; 8] = [
+    const PASSING: [Der; 9] = [
         Der::AGENT_COMM,
         Der::UNREACH,
         Der::TIMEDOUT,
@@ -141,6 +141,7 @@ fn until_reachable<T>(deadline: Instant, step: impl Fn() -> Result<T>) -> Result
         Der::OOG,
         Der::NOTLEADER,
         Der::NOTREPLICA,
+        Der::NO_SERVICE,
     ];
     loop {
         match step() {
