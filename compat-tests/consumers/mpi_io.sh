@@ -33,7 +33,7 @@ choose() { # choose MPI
         fi
         ;;
     intel)
-        prefix=$("$here/environment.sh" --python mpi-intel 'impi-rt==2021.20.*' 'mpi4py==4.1.*')
+        prefix=$("$here/environment.sh" --python mpi-intel 'impi-rt==2021.19.*' 'mpi4py==4.1.*')
         settings=("${intel_settings[@]}" "FI_PROVIDER_PATH=$prefix/lib/libfabric") lacks=()
         ;;
     *) fail "no MPI named $1 (mpich, ompio, romio, intel)" ;;
