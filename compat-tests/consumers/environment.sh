@@ -20,7 +20,7 @@ python_with() { # python_with DIRECTORY PACKAGE...
 
 # PyTorch is conda-forge's, and LMCache comes without its packages for CUDA: those of PyPI would take several GB more.
 ai_python() {
-    local prefix=$cache/ai-python conda=(python=3.11 pip pytorch-cpu=2.14 numpy=2.2) lmcache=lmcache==0.5.7.post1
+    local prefix=$cache/ai-python conda=(python=3.13 pip pytorch-cpu=2.14 numpy=2.2) lmcache=lmcache==0.5.7.post1
     local others=(datasets==5.3.0 safetensors==0.8.0 pytest) needed
     local packages="${conda[*]} $lmcache ${others[*]}"
     [ "$(cat "$prefix/.packages" 2>/dev/null)" != "$packages" ] || return 0
@@ -30,7 +30,7 @@ ai_python() {
     micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "${conda[@]}"
     local install=("$prefix/bin/pip" install --quiet --disable-pip-version-check --root-user-action=ignore --no-warn-conflicts)
     "${install[@]}" --no-deps "$lmcache"
-    mapfile -t needed < <(sed -n 's/^Requires-Dist: //p' "$prefix"/lib/python3.11/site-packages/lmcache-*.dist-info/METADATA |
+    mapfile -t needed < <(sed -n 's/^Requires-Dist: //p' "$prefix"/lib/python3.13/site-packages/lmcache-*.dist-info/METADATA |
         grep -vE '^(cuda|cufile|cupy)|extra ==')
     "${install[@]}" "${needed[@]}" "${others[@]}"
     echo "$packages" >"$prefix/.packages"
