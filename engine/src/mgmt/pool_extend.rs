@@ -52,8 +52,13 @@ pub async fn extend(
 
 /// Asks ranks how many targets they have.
 async fn count_targets(service: &Service, ranks: &[Rank]) -> Result<BTreeMap<Rank, u32>> {
-    let engines: Vec<RankInfoReply> =
-        service.cluster.broadcast_all(ranks, Opcode::RankInfo, &RankInfoRequest::default()).await?;
+    let request = RankInfoRequest::default();
+    let ask = || service.cluster.broadcast_all(ranks, Opcode::RankInfo, &request);
+    let engines: Vec<RankInfoReply> = match ask().await {
+        // The first request to an engine that has just been restarted is meant for its former process.
+        Err(error) if error.code() == Der::UNREACH => ask().await?,
+        answers => answers?,
+    };
     Ok(engines.iter().map(|engine| (engine.rank, engine.context_uris.len().saturating_sub(1) as u32)).collect())
 }
 
