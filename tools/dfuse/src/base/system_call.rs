@@ -9,12 +9,18 @@ use std::time::{Duration, Instant};
 
 /// How long a thread may take to go to sleep after it has sent its request.
 const SLEEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for a thread that can't go on without the answer, but may wait long for a processor on a busy host.
+const BLOCKING_TIMEOUT: Duration = Duration::from_secs(30);
 /// For this long it is expected at any moment.
 const SPIN_TIME: Duration = Duration::from_micros(200);
 const WORD_BYTES: usize = size_of::<u64>();
 
 /// Number, arguments and place of a thread's call, as text. `None`: it can't be seen.
 pub fn line_of(thread: u32) -> Option<String> {
+    line_within(thread, SLEEP_TIMEOUT)
+}
+
+fn line_within(thread: u32, timeout: Duration) -> Option<String> {
     let file = File::open(format!("/proc/{thread}/syscall")).ok()?;
     let began = Instant::now();
     let mut line = [0; 256];
@@ -25,7 +31,7 @@ pub fn line_of(thread: u32) -> Option<String> {
         }
         match began.elapsed() {
             waited if waited < SPIN_TIME => std::thread::yield_now(),
-            waited if waited < SLEEP_TIMEOUT => std::thread::sleep(SPIN_TIME),
+            waited if waited < timeout => std::thread::sleep(SPIN_TIME),
             _ => return None,
         }
     }
@@ -98,7 +104,15 @@ pub struct Buffer {
 impl WriteCall {
     /// `None`: the thread can't be seen, or is in another call.
     pub fn of(thread: u32) -> Option<WriteCall> {
-        let line = line_of(thread)?;
+        WriteCall::parse(thread, &line_of(thread)?)
+    }
+
+    /// The same, of a thread that is sure to wait for its request. An append that isn't seen may overwrite another one.
+    pub fn of_blocking(thread: u32) -> Option<WriteCall> {
+        WriteCall::parse(thread, &line_within(thread, BLOCKING_TIMEOUT)?)
+    }
+
+    fn parse(thread: u32, line: &str) -> Option<WriteCall> {
         let mut words = line.split_ascii_whitespace();
         let number: i64 = words.next()?.parse().ok()?;
         let arguments: Vec<u64> = words.map_while(parse_word).collect();
@@ -166,5 +180,34 @@ impl WriteCall {
         // Linux before 5.14 doesn't tell the inode.
         field("limits", "Max file size").is_some_and(|limit| limit == "unlimited")
             && field(&format!("fdinfo/{}", self.descriptor), "ino:").is_none_or(|inode| inode.parse() == Ok(number))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{Read, Write};
+
+    /// Aim: the call of a thread is seen, also if that stays runnable for long before it sleeps in it.
+    #[test]
+    fn a_late_sleeper_is_seen() {
+        const BYTES: usize = 4 << 20;
+        let (mut reader, mut writer) = std::io::pipe().unwrap();
+        let (thread, data) = (&std::sync::OnceLock::new(), vec![0; BYTES]);
+        let call = std::thread::scope(|scope| {
+            scope.spawn(move || {
+                thread.get_or_init(|| rustix::thread::gettid().as_raw_pid() as u32);
+                let began = Instant::now();
+                while began.elapsed() < SLEEP_TIMEOUT * 3 / 2 {}
+                writer.write_all(&data).unwrap();
+            });
+            let thread = *thread.wait();
+            // Past the wake-up of this thread, which is a call too.
+            std::thread::sleep(SLEEP_TIMEOUT / 4);
+            let call = WriteCall::of_blocking(thread);
+            reader.read_to_end(&mut Vec::new()).unwrap();
+            call
+        });
+        assert_eq!(call.and_then(|call| call.plain_bytes()), Some(BYTES as u64));
     }
 }
