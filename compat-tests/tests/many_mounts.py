@@ -194,10 +194,14 @@ def prepare(top):
 def check_log(top, board):
     """Rule 6: each append stands whole, once and in order."""
     counts = [0] * WORKERS_MAX
+    offset, before = 0, b""
     with open(f"{top}/log", "rb") as log:
         for line in log:
+            place = f"{top}/log has {len(line)} bytes {line[:40]!r} at {offset}, after {len(before)} bytes {before[:40]!r}"
+            assert line[:1].isdigit(), f"a part of an append: {place}"
             worker, _, size = map(int, line.split(b" ")[:3])
-            assert line == record(worker, counts[worker], size), f"append {counts[worker]} of {worker} is torn or lost: {line[:40]!r}"
+            assert line == record(worker, counts[worker], size), f"append {counts[worker]} of {worker} is torn or lost: {place}"
+            offset, before = offset + len(line), line
             counts[worker] += 1
     assert counts == list(board["records"]), f"the log has {counts} appends of {list(board['records'])}"
 
@@ -233,7 +237,9 @@ def main():
         statuses = [worker.wait() for worker in workers]
         assert not any(statuses), f"seed {options.seed}: the workers ended with {statuses}"
         board = open_board(shared.name)
-    check_log(options.mounts[-1], board)
+    # If the first ones pass, the fault is in a cache.
+    for mount in options.mounts:
+        check_log(mount, board)
     print({row: sum(words) for row, words in board.items()})
 
 
