@@ -147,6 +147,8 @@ async fn try_once(service: &Rc<Service>, method: Method, body: &[u8], id: &str, 
                     last = error;
                 }
             }
+            // It is starting and hasn't looked at the call; a call's own failure comes in the reply. It may lead soon.
+            Err(error) if error.code() == Der::INPROGRESS => last = Der::NOTLEADER.err(error.message()),
             // Released engines have no error code for that.
             Err(error) if error.code() == Der::INVAL && error.message().contains("no method has the number") => {
                 return Err(Der::NOTSUPPORTED.err(format!("rank {rank} is of an older release; upgrade it")));
