@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 /// How long a thread may take to go to sleep after it has sent its request.
 const SLEEP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same for a thread that can't go on without the answer, but may wait long for a processor on a busy host.
+/// The timeout for a thread that blocks until the reply. On a busy host it can stay runnable for seconds before it sleeps.
 const BLOCKING_TIMEOUT: Duration = Duration::from_secs(30);
-/// For this long it is expected at any moment.
+/// How long to poll without sleeping.
 const SPIN_TIME: Duration = Duration::from_micros(200);
 const WORD_BYTES: usize = size_of::<u64>();
 
@@ -107,7 +107,7 @@ impl WriteCall {
         WriteCall::parse(thread, &line_of(thread)?)
     }
 
-    /// The same, of a thread that is sure to wait for its request. An append that isn't seen may overwrite another one.
+    /// As [`WriteCall::of`], with a longer timeout. Only for threads that block until the reply: others would use it up.
     pub fn of_blocking(thread: u32) -> Option<WriteCall> {
         WriteCall::parse(thread, &line_within(thread, BLOCKING_TIMEOUT)?)
     }
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
     use std::io::{Read, Write};
 
-    /// Aim: the call of a thread is seen, also if that stays runnable for long before it sleeps in it.
+    /// Aim: the call of a thread is seen, even if the thread runs for more than `SLEEP_TIMEOUT` before it blocks.
     #[test]
     fn a_late_sleeper_is_seen() {
         const BYTES: usize = 4 << 20;
@@ -202,7 +202,7 @@ mod tests {
                 writer.write_all(&data).unwrap();
             });
             let thread = *thread.wait();
-            // Past the wake-up of this thread, which is a call too.
+            // Skip the futex call by which the writer has woken this thread.
             std::thread::sleep(SLEEP_TIMEOUT / 4);
             let call = WriteCall::of_blocking(thread);
             reader.read_to_end(&mut Vec::new()).unwrap();

@@ -87,7 +87,9 @@ impl Appends {
         if has_flag && (is_whole || self.is_blind || piece.flags & libc::O_DIRECT != 0) {
             return Action::Append;
         }
-        let call = WriteCall::of_blocking(piece.thread);
+        // Buffered writes and appends block their caller. A direct overwrite may come from `io_submit`, whose caller keeps running.
+        let is_blocking = has_flag || piece.path == Path::Buffered;
+        let call = if is_blocking { WriteCall::of_blocking(piece.thread) } else { WriteCall::of(piece.thread) };
         let flags = call.and_then(|call| call.flags);
         self.is_plain |= flags.is_none();
         if !has_flag && flags.is_none_or(|flags| flags & libc::RWF_APPEND == 0) {
