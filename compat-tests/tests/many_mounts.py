@@ -237,7 +237,7 @@ def main():
         statuses = [worker.wait() for worker in workers]
         assert not any(statuses), f"seed {options.seed}: the workers ended with {statuses}"
         board = open_board(shared.name)
-    # If the first ones pass, the fault is in a cache.
+    # A failure after another mount has passed points to a stale cache, not to the stored file.
     for mount in options.mounts:
         check_log(mount, board)
     print({row: sum(words) for row, words in board.items()})

@@ -55,7 +55,7 @@ async fn count_targets(service: &Service, ranks: &[Rank]) -> Result<BTreeMap<Ran
     let request = RankInfoRequest::default();
     let ask = || service.cluster.broadcast_all(ranks, Opcode::RankInfo, &request);
     let engines: Vec<RankInfoReply> = match ask().await {
-        // The first request to an engine that has just been restarted is meant for its former process.
+        // The first request to an engine that has just been restarted fails, because it is addressed to the old process.
         Err(error) if error.code() == Der::UNREACH => ask().await?,
         answers => answers?,
     };

@@ -147,7 +147,7 @@ async fn try_once(service: &Rc<Service>, method: Method, body: &[u8], id: &str, 
                     last = error;
                 }
             }
-            // It is starting and hasn't looked at the call; a call's own failure comes in the reply. It may lead soon.
+            // The rank is still starting and hasn't run the command, whose own errors come in the reply. It may become the leader.
             Err(error) if error.code() == Der::INPROGRESS => last = Der::NOTLEADER.err(error.message()),
             // Released engines have no error code for that.
             Err(error) if error.code() == Der::INVAL && error.message().contains("no method has the number") => {
