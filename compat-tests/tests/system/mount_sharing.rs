@@ -318,6 +318,18 @@ fn two_mounts_extend_a_file() {
     );
 }
 
+/// Aim: a write keeps its bytes while the kernel takes a size that another mount has set (`tests/resized_writes.py`).
+#[test]
+fn writes_beside_a_new_size() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1", "--size", "1G"]);
+    let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    let script = tree().join("compat-tests/tests/resized_writes.py");
+    succeeds(&system, &format!("python3 '{}' {} here there", script.display(), daos_seeds::short_or_long(400, 1500)));
+}
+
 /// Aim: the last byte of a size that `stat` tells can be read from the pages, also if the engine hangs in the middle of a long write.
 #[test]
 fn stat_during_a_stalled_write() {

@@ -14,7 +14,7 @@
 //! | [`mod@file`] | the state of one file |
 //! | [`launch`] | the command line, and the processes of a mount |
 //! | [`base`] | threads, queues, signals and conversions |
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)] // one fence: `base::sys`
 
 mod base;
 mod cache;
@@ -233,7 +233,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
     outage::configure(options.outage_timeout()?, session.as_fd().try_clone_to_owned()?);
-    kernel.connect(session.notifier());
+    kernel.connect(session.notifier(), session.as_fd().try_clone_to_owned()?);
     // Without a request to the mount, which isn't served yet.
     let device = rustix::fs::statx(CWD, mountpoint, AtFlags::STATX_DONT_SYNC, StatxFlags::empty());
     let connection = device.map(|stat| stat.stx_dev_minor).ok();

@@ -7,6 +7,7 @@ pub mod queues;
 pub mod reply;
 pub mod signals;
 pub mod sync;
+pub mod sys;
 pub mod system_call;
 pub mod threads;
 pub mod wake;

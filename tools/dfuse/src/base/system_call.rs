@@ -84,6 +84,8 @@ pub struct WriteCall {
     thread: u32,
     descriptor: i32,
     source: Source,
+    /// `None`: it writes at the descriptor's position.
+    offset: Option<u64>,
     /// The `RWF_*` flags of `pwritev2`.
     pub flags: Option<i32>,
 }
@@ -116,7 +118,7 @@ impl WriteCall {
         let mut words = line.split_ascii_whitespace();
         let number: i64 = words.next()?.parse().ok()?;
         let arguments: Vec<u64> = words.map_while(parse_word).collect();
-        let [descriptor, address, count, _, _, flags, ..] = arguments[..] else { return None };
+        let [descriptor, address, count, offset, _, flags, ..] = arguments[..] else { return None };
         let source = match number {
             libc::SYS_write | libc::SYS_pwrite64 => Source::Buffer(Buffer { address, bytes: count as usize }),
             libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 if count <= libc::UIO_MAXIOV as u64 => {
@@ -125,7 +127,13 @@ impl WriteCall {
             _ => return None,
         };
         let flags = (number == libc::SYS_pwritev2).then_some(flags as i32);
-        Some(WriteCall { thread, descriptor: descriptor as i32, source, flags })
+        let has_offset = !matches!(number, libc::SYS_write | libc::SYS_writev) && offset as i64 != -1;
+        Some(WriteCall { thread, descriptor: descriptor as i32, source, offset: has_offset.then_some(offset), flags })
+    }
+
+    /// Where in the file it begins, unless it appends. The kernel moves a descriptor's position only at the end of the call.
+    pub fn offset(&self) -> Option<u64> {
+        self.offset.or_else(|| self.descriptor_field("pos:")?.parse().ok())
     }
 
     /// How much it writes, unless it takes a vector.
@@ -148,6 +156,18 @@ impl WriteCall {
                 .map(|iovec| Buffer { address: iovec[0], bytes: iovec[1] as usize })
                 .collect(),
         )
+    }
+
+    /// Where a part of its data is.
+    pub fn buffers_of(&self, part: Range<usize>) -> Option<Vec<Buffer>> {
+        let mut before: usize = 0;
+        let cut = |buffer: Buffer| {
+            let start = part.start.saturating_sub(before);
+            let end = part.end.saturating_sub(before).min(buffer.bytes);
+            before = before.saturating_add(buffer.bytes);
+            (start < end).then(|| Buffer { address: buffer.address.wrapping_add(start as u64), bytes: end - start })
+        };
+        Some(self.buffers()?.into_iter().filter_map(cut).collect())
     }
 
     /// Copies memory of the program. That may fault pages in from this mount.
@@ -173,13 +193,22 @@ impl WriteCall {
 
     /// Whether the kernel is going to write all of it, and to the file with this inode number.
     pub fn goes_whole_to(&self, number: u64) -> bool {
-        let field = |file: &str, name: &str| {
-            let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.thread)).ok()?;
-            Some(text.lines().find_map(|line| line.strip_prefix(name))?.split_ascii_whitespace().next()?.to_owned())
-        };
-        // Linux before 5.14 doesn't tell the inode.
-        field("limits", "Max file size").is_some_and(|limit| limit == "unlimited")
-            && field(&format!("fdinfo/{}", self.descriptor), "ino:").is_none_or(|inode| inode.parse() == Ok(number))
+        self.field("limits", "Max file size").is_some_and(|limit| limit == "unlimited") && self.goes_to(number)
+    }
+
+    /// Whether it writes to the file with this inode number. Linux before 5.14 doesn't tell, which counts as yes.
+    pub fn goes_to(&self, number: u64) -> bool {
+        self.descriptor_field("ino:").is_none_or(|inode| inode.parse() == Ok(number))
+    }
+
+    fn descriptor_field(&self, name: &str) -> Option<String> {
+        self.field(&format!("fdinfo/{}", self.descriptor), name)
+    }
+
+    /// The word after `name` in a file of the thread's directory in `/proc`.
+    fn field(&self, file: &str, name: &str) -> Option<String> {
+        let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.thread)).ok()?;
+        Some(text.lines().find_map(|line| line.strip_prefix(name))?.split_ascii_whitespace().next()?.to_owned())
     }
 }
 

@@ -5,8 +5,6 @@
 //!
 //! The kernel asks for attributes before it reads from its pages. Stale ones are dropped then, and when a lock is taken
 //! ([`crate::file::pages`]). That waits for the file's reads and writes, so it runs only where [`crate::base::threads`] lets a request wait.
-//!
-//! Cost: when another client has extended an open file, a read of its last byte.
 
 use crate::base::convert;
 use crate::base::outage::Wait;
@@ -20,7 +18,7 @@ use daos_common::hlc;
 use daos_dfs::layout::entry::Time;
 use daos_dfs::mount::node::NodeKind;
 use daos_dfs::ops::attr::{self, Stat};
-use daos_dfs::ops::{io, promise};
+use daos_dfs::ops::promise;
 use fuser::{FileAttr, FopenFlags};
 use std::time::{Duration, Instant};
 
@@ -127,24 +125,14 @@ fn revalidate_pages(
         return inode.known().pages.overtake();
     }
     let step = inode.known().pages.step(seen, occasion);
-    let mut last_byte = [0];
-    match step {
-        Step::Answer(answer) => return answer,
-        // It is damaged, or has shrunk again.
-        Step::DropAndExtend if io::read_at(&inode.volume.dfs, &inode.node, stat.size - 1, &mut last_byte) != Ok(1) => {
-            if occasion == Occasion::Lock {
-                drop_all(kernel, inode);
-                return Answer::Uncached;
-            }
-            return inode.known().pages.leave_to_kernel(seen, occasion);
-        }
-        Step::Drop | Step::DropAndExtend => {}
+    if let Step::Answer(answer) = step {
+        return answer;
     }
     inode.known().pages.begin_drop(Some(seen));
     kernel.drop_pages(inode);
     // Only now: the last of the old pages had zeros behind the old end.
     if step == Step::DropAndExtend && inode.known().pages.begin_extension(seen) {
-        kernel.extend(inode, stat.size, last_byte[0]);
+        kernel.extend(inode, stat.size);
     }
     Answer::Uncached
 }

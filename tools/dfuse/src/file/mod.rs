@@ -11,3 +11,4 @@ pub mod pages;
 pub mod pending;
 pub mod short_reads;
 pub mod truncation;
+pub mod zeroed_tails;

@@ -12,6 +12,7 @@
 //! permissions can only come in an answer, which therefore must not be overtaken.
 
 use crate::file::short_reads::{Ending, ShortRead, ShortReads};
+use crate::file::zeroed_tails::Tails;
 use daos_common::Epoch;
 use daos_dfs::layout::entry::Time;
 use daos_dfs::ops::attr::Stat;
@@ -140,6 +141,7 @@ pub struct Pages<G> {
     writes_begun: u64,
     now: Mark,
     pub short_reads: ShortReads,
+    pub tails: Tails,
 }
 
 impl<G: Copy + Eq> Pages<G> {
@@ -157,6 +159,7 @@ impl<G: Copy + Eq> Pages<G> {
             writes_begun: 0,
             now: Mark::default(),
             short_reads: ShortReads::default(),
+            tails: Tails::default(),
         }
     }
 
@@ -202,7 +205,6 @@ impl<G: Copy + Eq> Pages<G> {
         }
         let needs_permissions = occasion == Occasion::Look && Some(Permissions::of(stat)) != self.permissions;
         let are_valid = self.are_valid(seen.version);
-        // Extending stores a byte, which must be one that no mapping can have changed.
         let has_grown = stat.size > self.size_max;
         let drop = if has_grown { Step::DropAndExtend } else { Step::Drop };
         if occasion == Occasion::Lock {
@@ -242,6 +244,7 @@ impl<G: Copy + Eq> Pages<G> {
         }
         if self.now.drops != seen.asked.drops && !has_grown {
             // All pages were read after the request came.
+            self.note_answered_size(stat.size);
             return Step::Answer(Answer::Uncached);
         }
         let needs_size = !has_grown && (stat.size < self.size_max || stat.size > self.size_min);
@@ -270,7 +273,7 @@ impl<G: Copy + Eq> Pages<G> {
     }
 
     /// Has the kernel drop stale pages when it takes the answer. It may not take it, so they still count as stale.
-    pub fn leave_to_kernel(&mut self, seen: Seen<'_, G>, occasion: Occasion) -> Answer {
+    fn leave_to_kernel(&mut self, seen: Seen<'_, G>, occasion: Occasion) -> Answer {
         let other_mtime = Time { nanos: self.mtime.nanos ^ 1, ..self.mtime };
         self.offer(seen, occasion);
         if occasion == Occasion::Read { Answer::WithMtime(other_mtime) } else { Answer::Uncached }
@@ -278,6 +281,7 @@ impl<G: Copy + Eq> Pages<G> {
 
     /// Notes attributes that the kernel takes unless they are overtaken.
     fn offer(&mut self, Seen { stat, asked, .. }: Seen<'_, G>, occasion: Occasion) -> Answer {
+        self.note_answered_size(stat.size);
         let is_taken = occasion != Occasion::Entry && self.is_undisturbed(asked);
         self.size_min = if is_taken { stat.size } else { self.size_min.min(stat.size) };
         self.size_max = if is_taken { stat.size } else { self.size_max.max(stat.size) };
@@ -291,19 +295,30 @@ impl<G: Copy + Eq> Pages<G> {
 
     /// Notes attributes that nothing can overtake.
     pub fn told(&mut self, stat: &Stat) -> Answer {
+        self.note_answered_size(stat.size);
+        self.take_attributes(stat);
+        Answer::Cached
+    }
+
+    fn take_attributes(&mut self, stat: &Stat) {
         self.size_min = stat.size;
         self.size_max = stat.size;
         self.mtime = stat.mtime;
         self.permissions = Some(Permissions::of(stat));
         self.offered = None;
-        Answer::Cached
     }
 
-    /// Notes the attributes after a change by this mount.
+    fn note_answered_size(&mut self, size: u64) {
+        if self.size_min != size || self.size_max != size {
+            self.tails.note_size(size);
+        }
+    }
+
+    /// Notes the attributes after a change by this mount. The kernel allows no write during that.
     pub fn changed(&mut self, stat: &Stat) {
         self.now.resizes += 1;
         self.short_reads.forget_versions();
-        self.told(stat);
+        self.take_attributes(stat);
     }
 
     /// Notes that all are about to be dropped. Later ones are of this version at least.
@@ -461,9 +476,9 @@ mod tests {
         }
     }
 
-    /// Aim: no byte is stored within a size that the kernel may have taken.
+    /// Aim: no notification repeats a size that the kernel may have taken from an answer.
     #[test]
-    fn only_new_bytes_are_stored() {
+    fn only_a_new_size_is_notified() {
         let mut pages = filled();
         let grown = Stat { mode: 0o600, ..stat(200, 2) };
         pages.begin_write(Path::Buffered);

@@ -53,6 +53,8 @@ pub struct Io {
     pub page_read: Option<PageRead>,
     /// The most that the kernel's size could be when a write began.
     pub size_before: u64,
+    /// A write's pages have [zeros](crate::file::zeroed_tails) in the place of some of its data.
+    pub has_zeroed_pages: bool,
     /// Of a write whose call has begun to extend the file.
     #[expect(dead_code, reason = "it acts when it is dropped")]
     pub further: Option<FurtherRequest>,
@@ -80,6 +82,7 @@ impl Io {
             page_write: None,
             page_read: None,
             size_before: u64::MAX,
+            has_zeroed_pages: false,
             further: None,
         }
     }
@@ -140,7 +143,7 @@ impl Io {
         if written.is_ok() {
             known.pages.extend(end);
         }
-        if written.is_err() || self.path == Path::Direct {
+        if written.is_err() || self.path == Path::Direct || self.has_zeroed_pages {
             known.pages.outdate();
         }
         drop(known);

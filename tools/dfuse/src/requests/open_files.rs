@@ -7,6 +7,7 @@ use crate::cache::coherence;
 use crate::cache::handles::Handle;
 use crate::cache::kernel::in_thread;
 use crate::container::rights::Use;
+use crate::file::appends::Piece;
 use crate::file::pages::Path;
 use crate::ops::data::{Data, Io};
 use crate::ops::files;
@@ -94,8 +95,11 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
     let wait = if is_of_mapping { Wait::OF_MOUNT } else { Wait::of_caller(io.thread) };
     let _scope = handle.inode.wait_of_write(wait).enter();
     let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
-    // Appends, gathered writes and the check for a removal can't wait in an event queue.
-    let may_block = may_append || own.write_back.is_enabled() || removed::is_check_due(&handle.inode.node);
+    let may_be_zeroed = path == Path::Buffered && !is_of_mapping;
+    let suspicion = may_be_zeroed.then(|| handle.inode.known().pages.tails.suspect(io.offset, data)).flatten();
+    // Appends, repairs, gathered writes and the check for a removal can't wait in an event queue.
+    let may_block =
+        may_append || suspicion.is_some() || own.write_back.is_enabled() || removed::is_check_due(&handle.inode.node);
     let further = writer.and_then(|thread| handle.inode.extensions.note_request(thread));
     let io = Io { page_write, further, ..io };
     let write = move |own: &Answers, data: &[u8]| {
@@ -111,7 +115,10 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
             }
         }
         let answer = if may_append { Data::write_or_append } else { Data::write };
-        answer(&own.data, io, data, flags, reply);
+        let piece = Piece { thread: io.thread, offset: io.offset, data, flags, path };
+        let original = suspicion.and_then(|suspicion| suspicion.original(piece, io.handle.inode.number));
+        let io = Io { has_zeroed_pages: original.is_some(), ..io };
+        answer(&own.data, io, original.as_deref().unwrap_or(data), flags, reply);
     };
     let blocked = may_block.then(|| own.threads.block());
     if let Some(None) = blocked {
