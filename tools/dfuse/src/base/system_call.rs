@@ -5,6 +5,7 @@
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// How long a thread may take to go to sleep after it has sent its request.
@@ -13,6 +14,8 @@ const SLEEP_TIMEOUT: Duration = Duration::from_secs(1);
 const BLOCKING_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to poll without sleeping.
 const SPIN_TIME: Duration = Duration::from_micros(200);
+/// How long reading a program's memory may take. It includes page faults that wait for the engines.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(30);
 const WORD_BYTES: usize = size_of::<u64>();
 
 /// Number, arguments and place of a thread's call, as text. `None`: it can't be seen.
@@ -53,6 +56,19 @@ pub fn is_creating_open(line: &str) -> bool {
 
 fn parse_word(word: &str) -> Option<u64> {
     u64::from_str_radix(word.strip_prefix("0x")?, 16).ok()
+}
+
+/// Reads the memory or the mappings of a program whose buffered write is being served. `None` also if that takes too long.
+///
+/// It could otherwise deadlock: it may wait for a page fault of the program, and that for this write.
+pub fn beside_write<T: Send + 'static>(read: impl FnOnce() -> Option<T> + Send + 'static) -> Option<T> {
+    within(MEMORY_TIMEOUT, read)
+}
+
+fn within<T: Send + 'static>(timeout: Duration, read: impl FnOnce() -> Option<T> + Send + 'static) -> Option<T> {
+    let (give, take) = mpsc::channel();
+    std::thread::Builder::new().name("dfuse-memory".into()).spawn(move || drop(give.send(read()))).ok()?;
+    take.recv_timeout(timeout).ok()?
 }
 
 /// A mapping of a program.
@@ -216,6 +232,15 @@ impl WriteCall {
 mod tests {
     use super::*;
     use std::io::{Read, Write};
+
+    /// Aim: a read of memory that waits for the write itself is given up.
+    #[test]
+    fn a_deadlocked_read_ends() {
+        let (answer, answered) = mpsc::channel();
+        assert_eq!(within(Duration::from_millis(10), move || answered.recv().ok()), None);
+        assert!(answer.send(()).is_ok());
+        assert_eq!(beside_write(|| Some(7)), Some(7));
+    }
 
     /// Aim: the call of a thread is seen, even if the thread runs for more than `SLEEP_TIMEOUT` before it blocks.
     #[test]

@@ -101,6 +101,7 @@ fn revalidate_pages(
     occasion: Occasion,
 ) -> Answer {
     let mut known = inode.known();
+    known.pages.note_answered_size(stat.size, occasion);
     // A smaller size that comes with a name is overtaken.
     if known.opens == 0 || occasion != Occasion::Entry || !known.pages.may_reach(stat.size) {
         known.pages.short_reads.note_version(stat);

@@ -6,7 +6,7 @@
 //!
 //! Cost: a read of `/proc` for a handle's first write, for each append that may be split, and while a handle is written by `pwritev2`.
 
-use crate::base::system_call::WriteCall;
+use crate::base::system_call::{WriteCall, beside_write};
 use crate::file::pages::Path;
 use std::sync::Arc;
 
@@ -52,13 +52,42 @@ pub struct Appends {
 /// The requests that are still to come of an append.
 struct Rest {
     thread: u32,
+    /// Of the append's first request.
+    call_offset: u64,
     offset: u64,
     bytes: usize,
     /// The whole append, if it was stored.
     stored: Option<Arc<Vec<u8>>>,
 }
 
+/// An append as its system call shows it.
+struct Seen {
+    bytes: usize,
+    /// Its data, if that is more than the request has, and can be copied.
+    whole: Option<Vec<u8>>,
+}
+
+impl Seen {
+    fn of(call: WriteCall, request_bytes: usize, path: Path, number: u64) -> Option<Seen> {
+        let buffers = call.buffers()?;
+        let bytes = buffers.iter().fold(0, |sum: usize, buffer| sum.saturating_add(buffer.bytes));
+        // A buffered request keeps a page of the file locked, which the copy would wait for.
+        let avoided = (path == Path::Buffered).then_some(number);
+        let is_copied = bytes > request_bytes
+            && bytes <= WHOLE_MAX_BYTES
+            && call.goes_whole_to(number)
+            && call.may_read(&buffers, avoided);
+        Some(Seen { bytes, whole: is_copied.then(|| call.read(&buffers)).flatten() })
+    }
+}
+
 impl Rest {
+    /// What is left after a request that it begins with.
+    fn after(self, piece: Piece<'_>) -> Option<Rest> {
+        let bytes = self.bytes.saturating_sub(piece.data.len());
+        (bytes > 0).then_some(Rest { offset: piece.offset + piece.data.len() as u64, bytes, ..self })
+    }
+
     /// The call may have ended early, and this may be of the next.
     fn begins_with(&self, piece: Piece<'_>) -> bool {
         self.thread == piece.thread
@@ -74,12 +103,19 @@ impl Appends {
         flags & libc::O_APPEND != 0 || (!self.is_plain && flags & libc::O_DIRECT == 0)
     }
 
+    /// Where the kernel believes the call of a request to begin, if that is an append. `None`: it can't be known.
+    pub fn call_offset(&self, piece: Piece<'_>) -> Option<u64> {
+        let rest = self.rest.as_ref().filter(|rest| rest.thread == piece.thread && rest.offset == piece.offset);
+        (self.may_include(piece.flags) && !self.is_blind).then(|| rest.map_or(piece.offset, |rest| rest.call_offset))
+    }
+
     /// Decides about a request to the file with this inode number.
     pub fn action(&mut self, piece: Piece<'_>, number: u64) -> Action {
         let bytes = piece.data.len();
         if let Some(rest) = self.rest.take().filter(|rest| rest.begins_with(piece)) {
-            self.expect(piece, rest.bytes, rest.stored.clone());
-            return if rest.stored.is_some() { Action::Acknowledge } else { Action::Append };
+            let action = if rest.stored.is_some() { Action::Acknowledge } else { Action::Append };
+            self.rest = rest.after(piece);
+            return action;
         }
         let has_flag = piece.flags & libc::O_APPEND != 0;
         let is_whole = piece.path == Path::Direct && bytes < SPLIT_MIN_BYTES;
@@ -95,31 +131,22 @@ impl Appends {
         if !has_flag && flags.is_none_or(|flags| flags & libc::RWF_APPEND == 0) {
             return Action::Write;
         }
-        let Some((call, buffers)) = call.filter(|_| !self.is_blind).and_then(|call| Some((call, call.buffers()?)))
-        else {
+        let seen = call.filter(|_| !self.is_blind).and_then(|call| match piece.path {
+            Path::Buffered => beside_write(move || Seen::of(call, bytes, Path::Buffered, number)),
+            Path::Direct => Seen::of(call, bytes, Path::Direct, number),
+        });
+        let Some(seen) = seen else {
             self.is_blind = true;
             return Action::Append;
         };
-        let total = buffers.iter().fold(0, |sum: usize, buffer| sum.saturating_add(buffer.bytes));
-        // A buffered request keeps a page of the file locked, which the copy would wait for.
-        let avoided = (piece.path == Path::Buffered).then_some(number);
-        let is_copied =
-            total > bytes && total <= WHOLE_MAX_BYTES && call.goes_whole_to(number) && call.may_read(&buffers, avoided);
-        let whole = is_copied.then(|| call.read(&buffers)).flatten().filter(|whole| whole.starts_with(piece.data));
-        let whole = whole.map(Arc::new);
-        self.expect(piece, total, whole.clone());
+        let whole = seen.whole.filter(|whole| whole.starts_with(piece.data)).map(Arc::new);
+        let Piece { thread, offset, .. } = piece;
+        self.rest = Rest { thread, call_offset: offset, offset, bytes: seen.bytes, stored: whole.clone() }.after(piece);
         whole.map_or(Action::Append, Action::AppendWhole)
     }
 
     /// Notes that a request has failed, which ends its call.
     pub fn note_failure(&mut self) {
         self.rest = None;
-    }
-
-    /// Notes what follows a request, of so many bytes that begin with it.
-    fn expect(&mut self, piece: Piece<'_>, bytes: usize, stored: Option<Arc<Vec<u8>>>) {
-        let offset = piece.offset + piece.data.len() as u64;
-        let bytes = bytes.saturating_sub(piece.data.len());
-        self.rest = (bytes > 0).then_some(Rest { thread: piece.thread, offset, bytes, stored });
     }
 }

@@ -244,7 +244,6 @@ impl<G: Copy + Eq> Pages<G> {
         }
         if self.now.drops != seen.asked.drops && !has_grown {
             // All pages were read after the request came.
-            self.note_answered_size(stat.size);
             return Step::Answer(Answer::Uncached);
         }
         let needs_size = !has_grown && (stat.size < self.size_max || stat.size > self.size_min);
@@ -281,7 +280,6 @@ impl<G: Copy + Eq> Pages<G> {
 
     /// Notes attributes that the kernel takes unless they are overtaken.
     fn offer(&mut self, Seen { stat, asked, .. }: Seen<'_, G>, occasion: Occasion) -> Answer {
-        self.note_answered_size(stat.size);
         let is_taken = occasion != Occasion::Entry && self.is_undisturbed(asked);
         self.size_min = if is_taken { stat.size } else { self.size_min.min(stat.size) };
         self.size_max = if is_taken { stat.size } else { self.size_max.max(stat.size) };
@@ -295,30 +293,28 @@ impl<G: Copy + Eq> Pages<G> {
 
     /// Notes attributes that nothing can overtake.
     pub fn told(&mut self, stat: &Stat) -> Answer {
-        self.note_answered_size(stat.size);
-        self.take_attributes(stat);
-        Answer::Cached
-    }
-
-    fn take_attributes(&mut self, stat: &Stat) {
         self.size_min = stat.size;
         self.size_max = stat.size;
         self.mtime = stat.mtime;
         self.permissions = Some(Permissions::of(stat));
         self.offered = None;
+        Answer::Cached
     }
 
-    fn note_answered_size(&mut self, size: u64) {
-        if self.size_min != size || self.size_max != size {
+    /// Notes the size in an answer, even one that is to be overtaken: the kernel takes that of a create in any case.
+    pub fn note_answered_size(&mut self, size: u64, occasion: Occasion) {
+        // The kernel allows no write during a change.
+        let may_meet_write = !matches!(occasion, Occasion::Change | Occasion::Lock);
+        if may_meet_write && (self.size_min != size || self.size_max != size) {
             self.tails.note_size(size);
         }
     }
 
-    /// Notes the attributes after a change by this mount. The kernel allows no write during that.
+    /// Notes the attributes after a change by this mount.
     pub fn changed(&mut self, stat: &Stat) {
         self.now.resizes += 1;
         self.short_reads.forget_versions();
-        self.take_attributes(stat);
+        self.told(stat);
     }
 
     /// Notes that all are about to be dropped. Later ones are of this version at least.

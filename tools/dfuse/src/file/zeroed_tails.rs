@@ -4,10 +4,10 @@
 //! waits in its queue refers to that page, and arrives with those zeros. The kernel prevents this only for a write that extends the file.
 //! So a request with zeros in a recent tail is read again from the program's memory, if its [system call](crate::base::system_call) can be seen.
 //!
-//! Cost: for such a request, two reads of `/proc` and a copy of its data. Others only search the tails that they cover.
+//! Cost: for such a request, a thread, some reads of `/proc` and a copy of its data. Others only search the tails that they cover.
 
 use crate::base::sys;
-use crate::base::system_call::WriteCall;
+use crate::base::system_call::{WriteCall, beside_write};
 use crate::file::appends::Piece;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -54,16 +54,18 @@ impl Tails {
 
 impl Suspicion {
     /// What the program has written to the file with this inode number. `None`: the request has just that, or it can't be seen.
-    pub fn original(&self, piece: Piece<'_>, number: u64) -> Option<Vec<u8>> {
+    ///
+    /// `append_offset` is where its call begins if that is an append.
+    pub fn original(&self, piece: Piece<'_>, number: u64, append_offset: Option<u64>) -> Option<Vec<u8>> {
         let call = WriteCall::of_blocking(piece.thread).filter(|call| call.goes_to(number))?;
         let is_append = piece.flags & libc::O_APPEND != 0 || call.flags.unwrap_or(0) & libc::RWF_APPEND != 0;
-        // An append begins at the size that the kernel has just taken, so only its first request can meet the tail.
-        let call_offset =
-            if is_append { self.0.iter().find(|tail| tail.start == piece.offset)?.start } else { call.offset()? };
+        let call_offset = if is_append { append_offset } else { call.offset() }?;
         let skipped = usize::try_from(piece.offset.checked_sub(call_offset)?).ok()?;
-        let buffers = call.buffers_of(skipped..skipped + piece.data.len())?;
-        // The request may keep a page of the file locked, which the copy would wait for.
-        let original = call.may_read(&buffers, Some(number)).then(|| call.read(&buffers))??;
+        let part = skipped..skipped + piece.data.len();
+        let original = beside_write(move || {
+            // The request may keep a page of the file locked, which the copy would wait for.
+            call.read(&call.buffers_of(part).filter(|buffers| call.may_read(buffers, Some(number)))?)
+        })?;
         (original != piece.data && self.explains(piece, &original)).then_some(original)
     }
 

@@ -116,7 +116,10 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
         }
         let answer = if may_append { Data::write_or_append } else { Data::write };
         let piece = Piece { thread: io.thread, offset: io.offset, data, flags, path };
-        let original = suspicion.and_then(|suspicion| suspicion.original(piece, io.handle.inode.number));
+        let original = suspicion.and_then(|suspicion| {
+            let append_offset = locked(&io.handle.appends).call_offset(piece);
+            suspicion.original(piece, io.handle.inode.number, append_offset)
+        });
         let io = Io { has_zeroed_pages: original.is_some(), ..io };
         answer(&own.data, io, original.as_deref().unwrap_or(data), flags, reply);
     };
