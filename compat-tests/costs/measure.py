@@ -15,7 +15,7 @@ LIMITS = {
 # Writes in flight. With more than one, the bytes would depend on how many happen to share a block of the WAL.
 DEPTHS = {"instructions": 32, "bytes": 1}
 # A participant's deferred commit, and the removal of entries from the DTX table.
-AFTER_THE_REPLY = ["daos_datapath::dtx::settlement::settle(?:_batch)?", "daos_vos::dtx::table::DtxTable::forget"]
+AFTER_THE_REPLY = ["daos_datapath::dtx::settlement::settle(?:_batch)?", "<daos_vos::dtx::table::DtxTable>::forget"]
 
 
 def run(*command):

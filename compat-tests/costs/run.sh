@@ -14,7 +14,7 @@ cp "$stage/bin/daos_server" "$stage/bin/daos_agent" "$work"
 cat >"$work/daos_engine" <<END
 #!/bin/sh
 export LD_LIBRARY_PATH="$stage/lib"
-exec valgrind -q --tool=callgrind --fair-sched=yes --separate-threads=yes --instr-atstart=no --toggle-collect='async_task::raw::RawTask*::run' \\
+exec valgrind -q --tool=callgrind --fair-sched=yes --separate-threads=yes --instr-atstart=no --toggle-collect='<async_task::raw::RawTask<*>>::run' \\
     --callgrind-out-file="$PROFILES/%p" "$stage/bin/daos_engine" "\$@"
 END
 chmod +x "$work/daos_engine"
