@@ -1,5 +1,9 @@
-"""resized_writes.py ROUNDS HERE THERE: a buffered write keeps its bytes while its mount learns of a size that another has just set."""
+"""resized_writes.py ROUNDS HERE THERE UNCACHED: a write keeps its bytes while its mount learns of a size that another has just set.
 
+The three are mounts of one container, the last with --disable-caching.
+"""
+
+import mmap
 import multiprocessing
 import os
 import random
@@ -8,7 +12,7 @@ import time
 from contextlib import contextmanager
 
 ROUNDS = int(sys.argv[1])
-HERE, THERE = sys.argv[2:]
+HERE, THERE, UNCACHED = sys.argv[2:]
 #: Within the second page.
 SIZE = 5000
 #: The kernel takes long enough to copy this that an answer can come between.
@@ -20,10 +24,10 @@ random.seed(1)
 
 
 @contextmanager
-def watched(name):
+def watched(name, mount=HERE):
     """A descriptor on each mount, while other processes keep asking the first for the file's size."""
     there = os.open(f"{THERE}/{name}", os.O_RDWR | os.O_CREAT)
-    here = os.open(f"{HERE}/{name}", os.O_RDWR)
+    here = os.open(f"{mount}/{name}", os.O_RDWR)
 
     def watch():
         while True:
@@ -92,6 +96,37 @@ def appends():
             check((here, there), SIZE + 1, DATA[:CHECKED_BYTES], f"append {number}")
 
 
+def appends_after_truncation():
+    """An append goes to the new end, although the kernel's size is further on in the same page."""
+    with watched("appended-to-truncated") as (here, there):
+        for number in range(ROUNDS // 6):
+            os.ftruncate(here, SIZE + 100)
+            os.ftruncate(there, SIZE)
+            pause()
+            assert os.pwritev(here, [DATA], 0, os.RWF_APPEND) == len(DATA)
+            size = os.fstat(there).st_size
+            assert size == SIZE + len(DATA), f"append {number} of {len(DATA)} bytes after a truncation has added {size - SIZE}"
+            check((here, there), SIZE, DATA[:CHECKED_BYTES], f"append {number} after a truncation")
+
+
+def without_repair(remedy, mount=HERE, flags=0, size=SIZE):
+    """dfuse can't restore the data of `sendfile`, so only the remedy keeps the zeros away."""
+    source = os.memfd_create("data")
+    os.write(source, DATA)
+    with watched(remedy, mount) as (here, there):
+        writer = os.open(f"{mount}/{remedy}", os.O_WRONLY | flags)
+        for number in range(ROUNDS // 6):
+            os.ftruncate(there, size)
+            os.lseek(writer, 0, os.SEEK_SET)
+            pause()
+            assert os.sendfile(writer, source, 0, len(DATA)) == len(DATA)
+            check((here, there), 0, DATA[:CHECKED_BYTES], f"sendfile {number} with {remedy}")
+
+
 after_extension()
 after_truncation()
 appends()
+appends_after_truncation()
+without_repair("O_DIRECT", flags=os.O_DIRECT)
+without_repair("no caching", mount=UNCACHED)
+without_repair("a size of whole pages", size=mmap.PAGESIZE)

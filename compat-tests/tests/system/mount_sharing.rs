@@ -326,8 +326,10 @@ fn writes_beside_a_new_size() {
     }
     let system = System::start_in_memory(&["--targets", "1", "--size", "1G"]);
     let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    let _uncached = Mount::new(&system, "uncached", &["--disable-caching"]);
     let script = tree().join("compat-tests/tests/resized_writes.py");
-    succeeds(&system, &format!("python3 '{}' {} here there", script.display(), daos_seeds::short_or_long(400, 1500)));
+    let rounds = daos_seeds::short_or_long(400, 1500);
+    succeeds(&system, &format!("python3 '{}' {rounds} here there uncached", script.display()));
 }
 
 /// Aim: the last byte of a size that `stat` tells can be read from the pages, also if the engine hangs in the middle of a long write.
