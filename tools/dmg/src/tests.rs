@@ -4,6 +4,7 @@ use crate::cmd::pool;
 use crate::config;
 use crate::context::Context;
 use clap::Parser;
+use daos_common::props::{UpgradeStatus, po};
 use daos_common::{Der, Error};
 use daos_proto::control::{self, Caller, Component, status::status_of};
 use daos_proto::ctl::ctl_svc_server::{CtlSvc, CtlSvcServer};
@@ -24,6 +25,14 @@ struct Tank {
     members: Mutex<Vec<String>>,
     /// The answer to a ping; none is that of a server without the method.
     release: Mutex<Option<&'static str>>,
+    upgraded: Mutex<Upgraded>,
+}
+
+/// What a pool says after an upgrade was accepted.
+#[derive(Default)]
+struct Upgraded {
+    version: u32,
+    status: u64,
 }
 
 #[tonic::async_trait]
@@ -50,8 +59,24 @@ impl MgmtSvc for Tank {
     async fn pool_query(&self, request: Request<PoolQueryReq>) -> Result<Response<PoolQueryResp>, Status> {
         match request.get_ref().id.as_str() {
             "busy" => Ok(Response::new(PoolQueryResp { status: Der::BUSY.rc(), ..Default::default() })),
+            "upgraded" => {
+                let pool_layout_ver = self.upgraded.lock().unwrap().version;
+                let derived_state = pool_rebuild_status::State::Idle as i32;
+                let rebuild = Some(PoolRebuildStatus { derived_state, ..Default::default() });
+                Ok(Response::new(PoolQueryResp { pool_layout_ver, rebuild, ..Default::default() }))
+            }
             id => Err(status_of(&Der::NONEXIST.err(format!("there is no pool {id}")))),
         }
+    }
+
+    async fn pool_upgrade(&self, _: Request<PoolUpgradeReq>) -> Result<Response<DaosResp>, Status> {
+        Ok(Response::new(DaosResp::default()))
+    }
+
+    async fn pool_get_prop(&self, _: Request<PoolGetPropReq>) -> Result<Response<PoolGetPropResp>, Status> {
+        let value = Some(pool_property::Value::Numval(self.upgraded.lock().unwrap().status));
+        let properties = vec![PoolProperty { number: po::UPGRADE_STATUS, value }];
+        Ok(Response::new(PoolGetPropResp { status: 0, properties }))
     }
 
     async fn pool_exclude(&self, request: Request<PoolExcludeReq>) -> Result<Response<PoolExcludeResp>, Status> {
@@ -241,4 +266,32 @@ async fn releases_of_ranks() {
     assert_eq!(releases, [Some("0.7.1"), Some("before 0.3.0"), None]);
     assert!(verbose.failure.is_none() && verbose.text.lines().skip(2).all(|row| row.ends_with(" Joined")));
     assert_eq!(parse::<Query>("").run(&context).await.unwrap().remark, "");
+}
+
+/// Aim: an upgrade that a server of an older release accepts without carrying it out is an error, with any options.
+#[tokio::test]
+async fn ignored_upgrades() {
+    use crate::cmd::maintain::Upgrade;
+    use UpgradeStatus::{Completed, Failed, InProgress, NotStarted};
+    let (tank, context) = start().await;
+    for (options, version, status, complaint) in [
+        ("", 4, NotStarted, Some("0.2 or older")),
+        ("--wait", 4, NotStarted, Some("0.2 or older")),
+        ("--balance", 5, NotStarted, Some("0.3 or older")),
+        ("--balance --wait", 5, Completed, Some("0.3 or older")),
+        ("", 4, Failed, Some("too full")),
+        ("", 4, InProgress, None),
+        ("", 5, NotStarted, None),
+        ("--wait", 5, Completed, None),
+        ("--balance", 5, InProgress, None),
+        ("--balance --wait", 6, Completed, None),
+    ] {
+        *tank.upgraded.lock().unwrap() = Upgraded { version, status: status as u64 };
+        let error = parse::<Upgrade>(&format!("upgraded {options}")).run(&context).await.err();
+        let is_right = match (&error, complaint) {
+            (Some(error), Some(complaint)) => error.message().contains(complaint),
+            (error, complaint) => error.is_none() && complaint.is_none(),
+        };
+        assert!(is_right, "{options:?} at version {version}, {status:?}: {error:?}");
+    }
 }

@@ -6,7 +6,7 @@ use super::wait::{self, Wait};
 use crate::context::{CALL_TIMEOUT, Context, LONG_TIMEOUT};
 use clap::{Args, Subcommand};
 use daos_cli::Outcome;
-use daos_common::props::BALANCED_POOL_VERSION;
+use daos_common::props::{BALANCED_POOL_VERSION, POOL_VERSION};
 use daos_common::{Der, Error, Result};
 use daos_proto::mgmt::{PoolUpgradeReq, SystemEraseReq, SystemSelfHealEvalReq};
 use serde_json::Value;
@@ -79,12 +79,14 @@ impl Upgrade {
         Error::from_status(answer.status, format!("pool {}: upgrade", self.pool))?;
         let ended = match self.wait.wait {
             true => Some(wait::for_upgrade(context, &self.pool).await?),
-            false if self.balance => wait::version_unless_upgrading(context, &self.pool).await?,
-            false => None,
+            false => wait::version_unless_upgrading(context, &self.pool).await?,
         };
-        // Servers and engines of older releases ignore the option.
-        if self.balance && ended.is_some_and(|version| u64::from(version) < BALANCED_POOL_VERSION) {
-            let why = format!("pool {} is not balanced: a server of release 0.3 or older took the command", self.pool);
+        // Older releases answer with success: up to 0.2 they do nothing, and 0.3 ignores --balance.
+        let (goal, wanted, release) =
+            if self.balance { ("balanced", BALANCED_POOL_VERSION, "0.3") } else { ("upgraded", POOL_VERSION, "0.2") };
+        if ended.is_some_and(|version| u64::from(version) < wanted) {
+            let why =
+                format!("pool {} is not {goal}: a server of release {release} or older took the command", self.pool);
             return Err(Der::NOTSUPPORTED.err(why).or_remedy("upgrade all servers first"));
         }
         if let Some(version) = ended.filter(|_| self.wait.wait) {

@@ -120,14 +120,9 @@ pub(super) async fn for_rebuild(context: &Context, pool: &str) -> Result<PoolQue
 pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
     let (mut progress, mut estimate) = (Progress::new(context), Estimate::default());
     loop {
-        let status = upgrade_status(context, pool).await?;
-        let is = |wanted: UpgradeStatus| status == Some(wanted as u64);
-        if is(UpgradeStatus::Failed) {
-            return Err(Der::NOSPACE
-                .err("a target's memory tier is too full; remove data or `dmg pool resize`, and upgrade again"));
-        }
+        let was_upgrading = is_upgrading(context, pool).await?;
         let version = for_rebuild(context, pool).await?.pool_layout_ver;
-        if !is(UpgradeStatus::InProgress) {
+        if !was_upgrading {
             return Ok(version);
         }
         let done = match query(context, pool, QUERY_SPACE).await.map(|answer| answer.upgraded_permille) {
@@ -139,22 +134,32 @@ pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
 }
 
 /// A pool's version; `None` while an upgrade is in progress.
+///
+/// # Errors
+/// The upgrade has failed.
 pub(super) async fn version_unless_upgrading(context: &Context, pool: &str) -> Result<Option<u32>> {
-    match upgrade_status(context, pool).await? == Some(UpgradeStatus::InProgress as u64) {
+    match is_upgrading(context, pool).await? {
         true => Ok(None),
         false => Ok(Some(query(context, pool, QUERY_REBUILD).await?.pool_layout_ver)),
     }
 }
 
-async fn upgrade_status(context: &Context, pool: &str) -> Result<Option<u64>> {
+/// An upgrade that has failed is an error.
+async fn is_upgrading(context: &Context, pool: &str) -> Result<bool> {
     let ask = |mut client: Mgmt| {
         let request = PoolGetPropReq { sys: context.sys(), id: pool.to_owned(), ..Default::default() };
         async move { client.pool_get_prop(request).await }
     };
     let answer = context.mgmt("asking the pool", CALL_TIMEOUT, ask).await?;
     Error::from_status(answer.status, format!("properties of pool {pool}"))?;
-    Ok(answer.properties.iter().find_map(|it| match it.value {
+    let status = answer.properties.iter().find_map(|it| match it.value {
         Some(Value::Numval(status)) if it.number == po::UPGRADE_STATUS => Some(status),
         _ => None,
-    }))
+    });
+    if status == Some(UpgradeStatus::Failed as u64) {
+        return Err(
+            Der::NOSPACE.err("a target's memory tier is too full; remove data or `dmg pool resize`, and upgrade again")
+        );
+    }
+    Ok(status == Some(UpgradeStatus::InProgress as u64))
 }
