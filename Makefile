@@ -115,9 +115,10 @@ old-release: setup
 
 check: lint unit
 
-# The system tests and the histories keep two cores busy by themselves. The other steps don't, and run in two lanes.
+# The system tests keep two cores busy by themselves. The other steps don't, and run in three lanes.
 test: setup
-	@scripts/steps.py test setup "environments | libfabric" harness stage system histories-short "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
+	@scripts/steps.py test setup "environments | libfabric" harness stage system \
+		"$(filter-out control,$(CONSUMERS)) | histories-short control disk-drill scripts make-install | unit abi released"
 
 test-long: setup
 	@scripts/long.py $(ONLY)
