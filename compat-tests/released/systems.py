@@ -3,8 +3,8 @@
 `systems/NAME/*.tar.xz` are directories of `daos_server dev --dir`, written by that release, each with the manifest of
 `contents.py`. `record` adds those of a new release; it never replaces any.
 
-`check` opens every system of a release, and one system of each format between releases. Of similar files it compares a
-sample. `check-long` compares all files of all systems.
+`check` opens every system of a release, and compares a sample of similar files. `check-long` compares all files, and also opens the
+systems of formats between releases.
 
 `acb0200/three-below-factor` has what no later version makes: files and a dictionary of class S1 in containers with `rd_fac` 1.
 """
@@ -113,15 +113,9 @@ def add_release(release: Path) -> None:
 
 
 def in_long_tier(archive: Path) -> bool:
-    """Whether only `check-long` opens this system.
-
-    A format between releases keeps one system in `check`: the killed one, because it also has a WAL to replay.
-    A fixture without a killed system stays in `check` whole, as do those of releases.
-    """
-    fixture = archive.parent
-    killed = fixture / "three-killed.tar.xz"
-    of_release = fixture.name in OLD_RELEASES or fixture.name[0].isdigit()
-    return not of_release and killed.exists() and archive != killed
+    """Whether only `check-long` opens this system: no release has written its format."""
+    fixture = archive.parent.name
+    return fixture not in OLD_RELEASES and not fixture[0].isdigit()
 
 
 def main() -> None:
