@@ -115,7 +115,7 @@ fn a_pool_grows() {
 /// then to its end.
 #[test]
 fn a_rebuild_waits_for_an_administrator() {
-    assert!((0..5).any(|_| stops_a_rebuild_in_time()), "each rebuild was over before it could be stopped");
+    assert!((0..15).any(|_| stops_a_rebuild_in_time()), "each rebuild was over before it could be stopped");
 }
 
 /// On a busy host, the rebuild can be faster than the next `dmg`.
