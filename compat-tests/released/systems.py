@@ -4,7 +4,7 @@
 `contents.py`. `record` adds those of a new release; it never replaces any.
 
 `check` opens every system of a release, and compares a sample of similar files. `check-long` compares all files, and also opens the
-systems of formats between releases.
+systems that were recorded between releases.
 
 `acb0200/three-below-factor` has what no later version makes: files and a dictionary of class S1 in containers with `rd_fac` 1.
 """
@@ -113,7 +113,7 @@ def add_release(release: Path) -> None:
 
 
 def in_long_tier(archive: Path) -> bool:
-    """Whether only `check-long` opens this system: no release has written its format."""
+    """Whether only `check-long` opens this system: it was recorded between releases."""
     fixture = archive.parent.name
     return fixture not in OLD_RELEASES and not fixture[0].isdigit()
 
