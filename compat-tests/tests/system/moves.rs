@@ -1,6 +1,7 @@
 //! Ranks that an administrator takes out of a pool and back in, while clients write and read.
 
 use crate::engines::Engines;
+use crate::harness::Stopped;
 use daos_compat_tests::waiting::Waiting;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -115,13 +116,8 @@ fn a_pool_grows() {
 /// then to its end.
 #[test]
 fn a_rebuild_waits_for_an_administrator() {
-    assert!((0..15).any(|_| stops_a_rebuild_in_time()), "each rebuild was over before it could be stopped");
-}
-
-/// On a busy host, the rebuild can be faster than the next `dmg`.
-fn stops_a_rebuild_in_time() -> bool {
     let system = Engines::start(4);
-    let create = ["pool", "create", "tank", "--scm-size", "512M", "--properties", "self_heal:exclude"];
+    let create = ["pool", "create", "tank", "--scm-size", "512M", "--nsvc", "1", "--properties", "self_heal:exclude"];
     system.said("dmg", &create);
     system
         .said("daos", &["container", "create", "tank", "safe", "--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:1"]);
@@ -136,11 +132,13 @@ fn stops_a_rebuild_in_time() -> bool {
     system.said("dmg", &["system", "stop", "--force", "--ranks", &rank]);
     system.wait_for("the rank is out", || query(&system)["active_targets"] == all - all / 4);
     assert_eq!(query(&system)["rebuild"]["degraded"], true);
+    // A rebuild needs every engine, so it can't end before `stop` while one is paused. The service's only replica keeps running.
+    let is_bystander = |index: &usize| ![&leader.to_string(), &rank].contains(&&system.rank(*index).to_string());
+    let bystander = (0..4).find(is_bystander).expect("a third rank");
+    let paused = Stopped::new(system.engine(bystander).expect("it runs"));
     assert!(rebuild("start"));
-    if !rebuild("stop") {
-        assert_eq!(query(&system)["rebuild"]["state"], "done", "it can't be stopped");
-        return false;
-    }
+    assert!(rebuild("stop"));
+    drop(paused);
     let seen = || {
         let seen = query(&system)["rebuild"].clone();
         (seen["derived_state"].clone(), seen["degraded"].clone())
@@ -156,7 +154,6 @@ fn stops_a_rebuild_in_time() -> bool {
     system.said("dmg", &["system", "start", "--ranks", &rank]);
     settled(&system, all);
     names.iter().enumerate().for_each(|(seed, name)| check(&system, "safe", name, seed));
-    true
 }
 
 /// With the rank stopped, everything in these containers can be read and written.
