@@ -33,6 +33,8 @@ struct Tank {
 struct Upgraded {
     version: u32,
     status: u64,
+    /// The masks with which it was queried.
+    query_masks: Vec<u64>,
 }
 
 #[tonic::async_trait]
@@ -60,7 +62,9 @@ impl MgmtSvc for Tank {
         match request.get_ref().id.as_str() {
             "busy" => Ok(Response::new(PoolQueryResp { status: Der::BUSY.rc(), ..Default::default() })),
             "upgraded" => {
-                let pool_layout_ver = self.upgraded.lock().unwrap().version;
+                let mut upgraded = self.upgraded.lock().unwrap();
+                upgraded.query_masks.push(request.get_ref().query_mask);
+                let pool_layout_ver = upgraded.version;
                 let derived_state = pool_rebuild_status::State::Idle as i32;
                 let rebuild = Some(PoolRebuildStatus { derived_state, ..Default::default() });
                 Ok(Response::new(PoolQueryResp { pool_layout_ver, rebuild, ..Default::default() }))
@@ -286,12 +290,14 @@ async fn ignored_upgrades() {
         ("--balance", 5, InProgress, None),
         ("--balance --wait", 6, Completed, None),
     ] {
-        *tank.upgraded.lock().unwrap() = Upgraded { version, status: status as u64 };
+        *tank.upgraded.lock().unwrap() = Upgraded { version, status: status as u64, query_masks: vec![] };
         let error = parse::<Upgrade>(&format!("upgraded {options}")).run(&context).await.err();
         let is_right = match (&error, complaint) {
             (Some(error), Some(complaint)) => error.message().contains(complaint),
             (error, complaint) => error.is_none() && complaint.is_none(),
         };
         assert!(is_right, "{options:?} at version {version}, {status:?}: {error:?}");
+        let asks_only_the_service = tank.upgraded.lock().unwrap().query_masks.iter().all(|mask| *mask == 4);
+        assert!(options.contains("--wait") || asks_only_the_service, "{options:?} would wait for a rank that hangs");
     }
 }

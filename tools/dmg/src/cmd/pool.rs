@@ -23,7 +23,7 @@ use uuid::Uuid;
 /// Bits of a query: space, rebuild, engines enabled, disabled, dead, self-healing policy.
 pub(super) const QUERY_SPACE: u64 = 1;
 pub(super) const QUERY_REBUILD: u64 = 2;
-const QUERY_ENABLED: u64 = 4;
+pub(super) const QUERY_ENABLED: u64 = 4;
 const QUERY_DISABLED: u64 = 8;
 const QUERY_DEAD: u64 = 0x10;
 const QUERY_SELF_HEAL: u64 = 0x40;

@@ -1,6 +1,6 @@
 //! `--wait`: follows a rebuild to its end, and checks that the targets are where the command was to bring them.
 
-use super::pool::{QUERY_REBUILD, QUERY_SPACE, query};
+use super::pool::{QUERY_ENABLED, QUERY_REBUILD, QUERY_SPACE, query};
 use crate::context::{CALL_TIMEOUT, Context, Progress};
 use clap::Args;
 use daos_cli::Estimate;
@@ -140,7 +140,8 @@ pub(super) async fn for_upgrade(context: &Context, pool: &str) -> Result<u32> {
 pub(super) async fn version_unless_upgrading(context: &Context, pool: &str) -> Result<Option<u32>> {
     match is_upgrading(context, pool).await? {
         true => Ok(None),
-        false => Ok(Some(query(context, pool, QUERY_REBUILD).await?.pool_layout_ver)),
+        // The pool service answers this alone. Other masks, 0 too, make it wait for every rank.
+        false => Ok(Some(query(context, pool, QUERY_ENABLED).await?.pool_layout_ver)),
     }
 }
 
