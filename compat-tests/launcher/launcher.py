@@ -151,7 +151,8 @@ class Host(Service):
         }
         super().__init__("daos_server", home / "server.yml", config)
         # Its memory tier is mounted in a namespace of its own, and so is gone when the server is.
-        self.command[:0] = ["unshare", "--mount", "--ipc"]
+        # Copies of other tests' mounts in that namespace would keep their dfuse running.
+        self.command[:0] = ["unshare", "--mount", "--ipc", "sh", "-c", 'umount -acil -t fuse.daos; exec "$@"', "-"]
 
     def start(self) -> None:
         (self.home / "run").mkdir(parents=True, exist_ok=True)
