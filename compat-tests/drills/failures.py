@@ -249,7 +249,7 @@ def new_hardware(site, row):
     row.run("format", host=host.address)
     host.await_join()
     # The pool sees the rank again, but claims no rebuild: there is none without the command.
-    wait_for("the health asks for it", lambda: "WARNING targets_out" in attempt("dmg system health").stdout)
+    site.await_fault("target", "has started without this pool")
     site.await_rebuild(2)
     row.run("reintegrate", rank=host.rank)
     site.await_rebuild(0)
