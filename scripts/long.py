@@ -7,7 +7,7 @@ The record and the logs are in target/test-long/COMMIT. A step that has passed t
 on where the last one stopped. Uncommitted changes get a record of their own. SOAK=N makes the randomised steps N times as long.
 
 A step is ended, and fails, when it takes LIMIT_FACTOR times its budget. The last line counts all steps of the record, also when only some
-were asked for.
+were asked for. In the totals of time, a step that runs beside another counts half.
 """
 
 import hashlib
@@ -67,6 +67,11 @@ class Step:
     @property
     def is_build(self) -> bool:
         return self.cores == 0
+
+    @property
+    def share(self) -> float:
+        """The fraction of the host that it takes."""
+        return (self.cores or CORES) / CORES
 
 
 @dataclass(frozen=True)
@@ -211,12 +216,16 @@ def row(step: Step, outcome: Outcome | None, record: Record) -> str:
     return f"{step.name:<18}{outcome.seconds / 60:8.1f}{step.minutes:8.0f}  {outcome.verdict}{remark}"
 
 
+def total_budget(steps: list[Step]) -> float:
+    return sum(step.share * step.minutes for step in steps)
+
+
 def report(steps: list[Step], record: Record) -> None:
     outcomes = [record.outcome(step) for step in steps]
-    minutes = sum(it.seconds for it in outcomes if it) / 60
+    minutes = sum(step.share * it.seconds for step, it in zip(steps, outcomes, strict=True) if it) / 60
     print(f"\n{'step':<18}{'minutes':>8}{'budget':>8}")
     print(*(row(step, outcome, record) for step, outcome in zip(steps, outcomes, strict=True)), sep="\n")
-    print(f"{'all':<18}{minutes:8.1f}{sum(step.minutes for step in steps):8.0f}\n")
+    print(f"{'all':<18}{minutes:8.1f}{total_budget(steps):8.0f}\n")
     passed = sum(map(record.has_passed, steps))
     absent = sum(it is None or it.verdict == Verdict.INCOMPLETE for it in outcomes)
     print(f"test-long at {record.directory.name}: {passed} passed, {len(steps) - passed - absent} failed, {absent} not run")
@@ -229,7 +238,7 @@ def main(names: list[str]) -> int:
     if given := SETTINGS & os.environ.keys():
         sys.exit(f"test-long: {min(given)} would change what the steps test; unset it, or make a step's target by itself")
     lines = [line for line in TABLE.read_text().splitlines() if line and not line.startswith("#")]
-    if sum(Step.parse(line, 1).minutes for line in lines) > MINUTES_MAX:
+    if total_budget([Step.parse(line, 1) for line in lines]) > MINUTES_MAX:
         sys.exit(f"test-long: the budgets in {TABLE} exceed {MINUTES_MAX} minutes; shorten a step")
     steps = [Step.parse(line, int(soak)) for line in lines]
     if unknown := set(names) - {step.name for step in steps}:

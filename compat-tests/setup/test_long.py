@@ -124,8 +124,13 @@ class LongTier(unittest.TestCase):
         self.set_up(["first 2 361 -"])
         self.check("", 1, "exceed 360 minutes")
 
+    def test_steps_side_by_side_count_half(self):
+        self.set_up(["first 1 300 -", "second 1 300 -"])
+        output, _ = self.start().communicate(timeout=60)
+        self.assertRegex(output, r"\nall +[0-9.]+ +300\n")
+
     def test_the_table_has_the_steps_of_the_manual_within_six_hours(self):
         rows = [line.split("\t") for line in (TREE / "scripts/long.tsv").read_text().splitlines() if line and not line.startswith("#")]
         listed = {name for cell in re.findall(r"^\| (`.*?) \|", manual_table(), re.MULTILINE) for name in re.findall(r"`(.*?)`", cell)}
         self.assertEqual({row[0] for row in rows if row[1] != "0"}, listed)
-        self.assertLessEqual(sum(float(row[2]) for row in rows), 360)
+        self.assertLessEqual(sum(float(row[2]) / (2 if row[1] == "1" else 1) for row in rows), 360)
