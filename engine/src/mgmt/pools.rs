@@ -171,11 +171,14 @@ pub(super) fn parse(uuid: &str) -> Result<Uuid> {
     Uuid::parse_str(uuid).map_err(|_| Der::INVAL.err(format!("{uuid:?} is not a UUID")))
 }
 
-/// Whether a call has the same outcome if an earlier leader has done a part of it.
+/// Whether a call has the same outcome if an earlier leader has done a part of it. Changes whose order matters aren't among these:
+/// daos_server repeats them, since it knows whether their caller still waits.
 fn may_repeat(method: Method) -> bool {
     matches!(
         method,
         Method::PoolEvict
+            | Method::PoolExtend
+            | Method::PoolSelfHealEval
             | Method::PoolUpgrade
             | Method::PoolOkToStop
             | Method::PoolResize

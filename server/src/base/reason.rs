@@ -23,6 +23,21 @@ pub fn note(answer: &[u8]) {
     }
 }
 
+/// What stands first in most answers.
+#[derive(Clone, PartialEq, Message)]
+struct Answer {
+    /// As wide as any number that others have there.
+    #[prost(int64, tag = "1")]
+    status: i64,
+}
+
+/// The status in an answer: 0, or the negative number of an error.
+pub fn status_in(answer: &impl Message) -> i32 {
+    let first = Answer::decode(answer.encode_to_vec().as_slice()).map_or(0, |answer| answer.status);
+    // Other numbers there mean something else.
+    first.min(0) as i32
+}
+
 /// The outcome that a status of engines stands for.
 ///
 /// # Errors

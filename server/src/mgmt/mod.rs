@@ -20,6 +20,7 @@ mod exclude;
 mod heal;
 pub mod join;
 mod ok_to_stop;
+mod ordered;
 mod pool;
 mod pool_ops;
 pub mod pool_size;

@@ -6,7 +6,7 @@ use crate::system::properties;
 use crate::system::state::{PoolService, PoolState, State};
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
-use daos_proto::drpc::{Method, Ticket, Ticketed};
+use daos_proto::drpc::Method;
 use daos_proto::mgmt::system_cleanup_resp::CleanupResult;
 use daos_proto::mgmt::{
     AclResp, ContSetOwnerReq, DaosResp, DeleteAclReq, GetAclReq, ListContReq, ListContResp, ListPoolsReq,
@@ -17,7 +17,7 @@ use daos_proto::mgmt::{
     PoolSetPropResp, PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
 };
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// What a query tells that doesn't say what it asks for: space, rebuild, ranks out of service (bits of `DAOS_PIB`).
 const ASK_USUAL: u64 = 1 | 1 << 1 | 1 << 3;
@@ -67,7 +67,7 @@ pool_requests! {
 }
 
 /// Limit of other operations on a pool.
-const POOL_LIMIT: Duration = Duration::from_secs(300);
+pub(super) const POOL_LIMIT: Duration = Duration::from_secs(300);
 
 /// Between looks whether an engine that was asked stands still.
 const LOOK: Duration = Duration::from_millis(200);
@@ -101,29 +101,8 @@ impl Pools {
         self.ask_engine(&ranks, method, &request).await
     }
 
-    /// As [`Pools::pass_on`], with a [`Ticket`]: no request that was passed on so before is carried out after this one.
-    pub(super) async fn pass_on_in_order<Q: PoolRequest, R: Message + Default>(
-        &self,
-        method: Method,
-        request: Q,
-    ) -> Result<R> {
-        let mut request = Ticketed { message: request, ticket: Some(Ticket::default()) };
-        let began = Instant::now();
-        while began.elapsed() < POOL_LIMIT {
-            // In each round: this host may have ceased to lead.
-            let ranks = self.address(&mut request.message)?;
-            let answer: Ticketed<R> = self.ask_engine(&ranks, method, &request).await?;
-            if answer.ticket.is_none() {
-                return Ok(answer.message);
-            }
-            request.ticket = answer.ticket;
-        }
-        Err(Der::TIMEDOUT
-            .err(format!("pool {}: other changes kept overtaking this one; try again", request.message.pool())))
-    }
-
     /// Fills in the system, the pool's UUID and its service ranks, and returns those.
-    fn address(&self, request: &mut impl PoolRequest) -> Result<Vec<u32>> {
+    pub(super) fn address(&self, request: &mut impl PoolRequest) -> Result<Vec<u32>> {
         let state = self.server.checked(request.system())?;
         self.refuse_while_checking()?;
         let pool = state.ready_pool(request.pool())?;

@@ -264,23 +264,13 @@ impl MgmtSvc for Mgmt {
     }
 }
 
-/// What stands first in most answers.
-#[derive(Clone, PartialEq, Message)]
-struct Answer {
-    /// As wide as any number that others have there.
-    #[prost(int64, tag = "1")]
-    status: i64,
-}
-
 impl Mgmt {
     /// The answer to a call, an error if its status is one. Who should have asked another replica is told which.
     #[allow(clippy::result_large_err)] // tonic's type
     fn answer<T: Message>(&self, result: Result<T>) -> Result<Response<T>, Status> {
         let error = match result {
             Ok(message) => {
-                let status = Answer::decode(message.encode_to_vec().as_slice()).map_or(0, |answer| answer.status);
-                // Other numbers there mean something else.
-                let engines = reason::of_status(status.min(0) as i32, "the engines' part");
+                let engines = reason::of_status(reason::status_in(&message), "the engines' part");
                 return engines.map(|()| Response::new(message)).map_err(|error| numbered(&error));
             }
             Err(error) => error,

@@ -1,0 +1,58 @@
+"""Changes of a pool during which the leader of its service loses its quorum."""
+
+import contextlib
+import os
+import signal
+import threading
+import time
+from collections.abc import Iterator
+
+import pytest
+from clients import Python
+from launcher import ask, run
+from servers import SMALL, System
+
+#: Longer than the election timeout of a pool service, and than its wait for a quorum to store a change.
+ELECTION_S = 2
+QUORUM_S = 11
+
+
+@pytest.fixture
+def python(system: System) -> Iterator[Python]:
+    """With a pool, "tank"."""
+    client = Python()
+    client("open", path=system.config())
+    pool = client("create_pool", label="tank", acl=["A::ann@:r"], **SMALL)["uuid"]
+    yield client
+    client("destroy_pool", pool=pool)
+    client.close()
+
+
+@contextlib.contextmanager
+def followers_stopped(system: System, before_s: float, during_s: float) -> Iterator[None]:
+    """The engines that don't lead the pool's service stop `before_s` before the block, and go on `during_s` after its start."""
+    leader = ask("pool query tank")["svc_ldr"]
+    followers = [engine for host in system.hosts if host.rank != leader for engine in host.engines()]
+    resume = threading.Timer(during_s, lambda: [os.kill(engine, signal.SIGCONT) for engine in followers])
+    for engine in followers:
+        os.kill(engine, signal.SIGSTOP)
+    time.sleep(before_s)
+    resume.start()
+    try:
+        yield
+    finally:
+        resume.join()
+
+
+def test_changes_that_the_old_leader_drops(system: System, python: Python) -> None:
+    with followers_stopped(system, ELECTION_S, 1):
+        assert python("overwrite_pool_acl", pool="tank", entries=["A::joe@:r"])["entries"] == ["A::joe@:r"]
+    with followers_stopped(system, ELECTION_S, 1):
+        run("dmg pool set-prop tank label:vat")
+    assert python.labels() == [python("query_pool", pool="vat")["label"]] == ["vat"]
+
+
+def test_change_that_the_old_leader_has_logged(system: System, python: Python) -> None:
+    """The repeated request finds the entry gone."""
+    with followers_stopped(system, 0, QUORUM_S):
+        assert python("delete_pool_acl", pool="tank", principal="u:ann@")["entries"] == []
