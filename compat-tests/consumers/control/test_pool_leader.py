@@ -6,9 +6,11 @@ import signal
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from clients import Python
+from daos_control import Code, ControlError
 from launcher import ask, run
 from servers import SMALL, System
 
@@ -52,7 +54,32 @@ def test_changes_that_the_old_leader_drops(system: System, python: Python) -> No
     assert python.labels() == [python("query_pool", pool="vat")["label"]] == ["vat"]
 
 
+@contextlib.contextmanager
+def may_stay_undecided() -> Iterator[None]:
+    """On a busy host the call may come so late that it simply succeeds."""
+    try:
+        yield
+    except ControlError as error:
+        if error.code != Code.NOTLEADER or not error.uncertain:
+            raise
+
+
 def test_change_that_the_old_leader_has_logged(system: System, python: Python) -> None:
-    """The repeated request finds the entry gone."""
-    with followers_stopped(system, 0, QUORUM_S):
-        assert python("delete_pool_acl", pool="tank", principal="u:ann@")["entries"] == []
+    """The repeated request finds the entry gone. The caller isn't told that it never existed."""
+    with followers_stopped(system, 0, QUORUM_S), may_stay_undecided():
+        python("delete_pool_acl", pool="tank", principal="u:ann@")
+    assert python("get_pool_acl", pool="tank")["entries"] == []
+
+
+def test_repeat_does_not_undo_a_later_change(system: System, python: Python) -> None:
+    """The grant waits for a quorum when the revocation comes."""
+    with contextlib.closing(Python()) as other, ThreadPoolExecutor() as threads:
+        other("open", path=system.config())
+        other("query_pool", pool="tank")
+        with followers_stopped(system, 0, ELECTION_S + 1):
+            grant = threads.submit(other, "update_pool_acl", pool="tank", entries=["A::joe@:rw"])
+            time.sleep(ELECTION_S)
+            python("overwrite_pool_acl", pool="tank", entries=["A::ann@:r"])
+        with may_stay_undecided():
+            grant.result()
+    assert python("get_pool_acl", pool="tank")["entries"] == ["A::ann@:r"]

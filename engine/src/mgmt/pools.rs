@@ -111,11 +111,16 @@ async fn route<Q: PoolCall, A: Answer>(service: &Rc<Service>, method: Method, bo
 
 /// Asks until a replica leads.
 async fn try_route(service: &Rc<Service>, method: Method, body: &[u8], id: &str, ranks: &[u32]) -> Result<Reply> {
-    let began = service.node.runtime.now();
+    // Counts from the first refusal: a leader may step down after long work.
+    let mut leaderless_since = None;
+    let mut may_wait = || {
+        let now = service.node.runtime.now();
+        now - *leaderless_since.get_or_insert(now) < ELECTION_LIMIT
+    };
     let mut ranks = ranks.to_vec();
     loop {
         match try_once(service, method, body, id, &ranks).await {
-            Err(error) if error.code() == Der::NOTLEADER && service.node.runtime.now() - began < ELECTION_LIMIT => {
+            Err(error) if error.code() == Der::NOTLEADER && may_wait() => {
                 // A new replica may lead, and only the pool's own ranks hear of those.
                 if service.shards.service_ranks(parse(id)?).unwrap_or_default().is_empty() {
                     let mut up = service.cluster.group_ranks();

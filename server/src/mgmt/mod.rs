@@ -8,7 +8,7 @@
 //! | `join`, `replace`, `secret` | what engines ask for when they start | |
 //! | `attach`, `settings` | what clients need to reach the system; its attributes and properties | |
 //! | [`Members`] | querying, stopping, starting, excluding and erasing ranks | |
-//! | [`Pools`] | operations on existing pools, checked here and passed by dRPC to an engine of this host | the locks of renames |
+//! | [`Pools`] | operations on existing pools, checked here and passed by dRPC to an engine of this host | the locks of renames, and each pool's newest change |
 //! | [`PoolLifecycle`] | creating, extending and destroying pools | the lock that serialises them |
 //! | [`Checks`] | `dmg check` | the check that is under way |
 

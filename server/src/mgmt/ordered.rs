@@ -1,18 +1,44 @@
-//! Changes of a pool whose order matters. They carry a [`Ticket`], and are repeated if the pool service changes its leader meanwhile.
+//! Changes of a pool whose order matters. They carry a [`Ticket`].
+//!
+//! If the pool service changes its leader meanwhile, the change may or may not have been made. It is repeated at the next leader, unless a
+//! later change of the pool has come, which a repeat could undo.
 
 use super::pool_ops::{POOL_LIMIT, PoolRequest, Pools};
 use crate::base::reason::status_in;
 use daos_common::{Der, Result};
 use daos_proto::Message;
 use daos_proto::drpc::{Method, Ticket, Ticketed};
-use daos_proto::mgmt::GetAclReq;
-use std::time::Instant;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+/// How long after its first interruption a change is still sent again.
+const REPEAT_LIMIT: Duration = Duration::from_secs(15);
+
+/// By the pool's UUID: the newest change that is under way, as the flag that tells it of a later one.
+#[derive(Default)]
+pub(super) struct NewestChanges(Mutex<BTreeMap<String, Weak<AtomicBool>>>);
+
+impl NewestChanges {
+    /// Notes a change. The flag is set when a later one of the same pool begins.
+    fn begin(&self, pool: &str) -> Arc<AtomicBool> {
+        let mut newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        newest.retain(|_, flag| flag.strong_count() > 0);
+        let is_overtaken = Arc::default();
+        if let Some(earlier) = newest.insert(pool.to_owned(), Arc::downgrade(&is_overtaken)).and_then(|it| it.upgrade())
+        {
+            earlier.store(true, Ordering::SeqCst);
+        }
+        is_overtaken
+    }
+}
 
 /// How an attempt has ended, with the pool service's answer.
 enum Attempt<R> {
     /// It was carried out or refused, or no leader was found.
     Final(R),
-    /// The leader that took it has lost its tenure, and can't tell whether it took effect.
+    /// The leader that took it has lost its quorum, and can't tell whether it took effect.
     Interrupted(R),
 }
 
@@ -21,51 +47,41 @@ impl Pools {
     pub(super) async fn pass_on_in_order<Q: PoolRequest, R: Message + Default>(
         &self,
         method: Method,
-        request: Q,
+        mut request: Q,
     ) -> Result<R> {
+        self.address(&mut request)?;
+        let is_overtaken = self.newest_changes.begin(request.pool());
         let mut request = Ticketed { message: request, ticket: None };
-        let deadline = Instant::now() + POOL_LIMIT;
-        match self.attempt(method, &mut request, deadline).await? {
-            Attempt::Final(answer) => Ok(answer),
-            // A later refusal would hide that the first attempt may have taken effect.
-            Attempt::Interrupted(answer) => match self.repeat(method, &mut request, deadline).await {
-                Ok(later) if status_in(&later) == 0 => Ok(later),
-                _ => Ok(answer),
-            },
-        }
-    }
-
-    /// Has the next leader carry out an interrupted request.
-    async fn repeat<Q: PoolRequest, R: Message + Default>(
-        &self,
-        method: Method,
-        request: &mut Ticketed<Q>,
-        deadline: Instant,
-    ) -> Result<R> {
-        let answer = loop {
-            if let Attempt::Final(answer) = self.attempt(method, request, deadline).await? {
-                break answer;
-            }
+        let began = Instant::now();
+        let undecided = match self.attempt(method, &mut request, || began.elapsed() < POOL_LIMIT).await? {
+            Attempt::Final(answer) => return Ok(answer),
+            Attempt::Interrupted(answer) => answer,
         };
-        if method != Method::PoolDeleteAcl || status_in(&answer) != Der::NONEXIST.rc() {
-            return Ok(answer);
+        let interrupted = Instant::now();
+        let may_send = || interrupted.elapsed() < REPEAT_LIMIT && !is_overtaken.load(Ordering::SeqCst);
+        loop {
+            match self.attempt(method, &mut request, may_send).await {
+                Ok(Attempt::Interrupted(_)) => {}
+                Ok(Attempt::Final(answer)) if status_in(&answer) == 0 => return Ok(answer),
+                // A refusal would hide that the first attempt may have taken effect: it may have deleted what is missing now.
+                _ => return Ok(undecided),
+            }
         }
-        // An interrupted attempt has removed the entry.
-        let mut read = GetAclReq { id: request.message.pool().clone(), ..Default::default() };
-        let ranks = self.address(&mut read)?;
-        self.ask_engine(&ranks, Method::PoolGetAcl, &read).await
     }
 
     /// Gets a ticket, and sends the request with it.
+    ///
+    /// # Errors
+    /// `TIMEDOUT`: `may_send` has turned false; those of the call.
     async fn attempt<Q: PoolRequest, R: Message + Default>(
         &self,
         method: Method,
         request: &mut Ticketed<Q>,
-        deadline: Instant,
+        may_send: impl Fn() -> bool,
     ) -> Result<Attempt<R>> {
         let blank = Some(Ticket::default());
         request.ticket = blank;
-        while Instant::now() < deadline {
+        while may_send() {
             // In each round: this host may have ceased to lead.
             let ranks = self.address(&mut request.message)?;
             let Ticketed { message: answer, ticket } = self.ask_engine(&ranks, method, &*request).await?;

@@ -1,5 +1,6 @@
 //! Operations on a pool that exists: checked here, done by its service.
 
+use super::ordered::NewestChanges;
 use super::rename::RenameLocks;
 use crate::node::server::Server;
 use crate::system::properties;
@@ -80,12 +81,13 @@ pub(super) const PROP_LABEL: u32 = 1;
 pub struct Pools {
     pub(super) server: Arc<Server>,
     pub(super) renames: Arc<RenameLocks>,
+    pub(super) newest_changes: Arc<NewestChanges>,
 }
 
 impl Pools {
     /// On `server`.
     pub fn new(server: Arc<Server>) -> Pools {
-        Pools { server, renames: Arc::default() }
+        Pools { server, renames: Arc::default(), newest_changes: Arc::default() }
     }
 
     /// Passes a request to the pool's service, with the pool's UUID and service ranks filled in.
