@@ -205,6 +205,34 @@ async fn pools() {
     host.stop().await;
 }
 
+/// Aim: a creation whose new service loses its leader is undone and starts over, three times at most, and never on top of leftovers.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn interrupted_creation_starts_over() {
+    let dir = tempfile::tempdir().unwrap();
+    let (config, listener) = configure(dir.path(), 1, None).await;
+    let host = Host::start(config, listener).await;
+    host.wait(MemberState::Joined).await;
+    let mut mgmt = host.mgmt().await;
+    let mut interrupt = async |label: &str, times: u32| {
+        host.script.lock().unwrap().interrupted_creations = times;
+        let outcome = mgmt.pool_create(create(label)).await.map(drop).map_err(|status| error_of(&status).code());
+        let mut calls = std::mem::take(&mut host.script.lock().unwrap().calls);
+        calls.retain(|call| matches!(call, Method::PoolCreate | Method::PoolDestroy));
+        let pools = mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools;
+        (outcome, calls, pools.into_iter().find(|pool| pool.label == label).map(|pool| pool.state))
+    };
+    let undone = [Method::PoolCreate, Method::PoolDestroy].repeat(3);
+
+    assert_eq!(interrupt("twice", 2).await, (Ok(()), undone[..5].to_vec(), Some("Ready".into())));
+    assert_eq!(interrupt("always", u32::MAX).await, (Err(Der::NOTLEADER), undone, None));
+
+    host.script.lock().unwrap().destroy_status = Der::UNREACH.rc();
+    let (outcome, calls, state) = interrupt("stuck", 1).await;
+    assert_eq!((outcome, state.as_deref()), (Err(Der::NOTLEADER), Some("Destroying")));
+    assert_eq!(calls.iter().filter(|call| **call == Method::PoolCreate).count(), 1);
+    host.stop().await;
+}
+
 /// Aim: a pool that is made anew under the UUID of a half destroyed one stays, though the service was about to finish that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pool_made_anew_stays() {

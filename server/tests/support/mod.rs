@@ -1,5 +1,6 @@
 //! A server in this process, with engines that only speak dRPC: their process is a shell that sleeps.
 
+use daos_common::Der;
 use daos_launcher::config as launcher;
 use daos_proto::Message;
 use daos_proto::control::{Caller, Component, Ctl, Mgmt};
@@ -27,6 +28,8 @@ pub struct Script {
     pub group: HashMap<u32, GroupUpdateReq>,
     pub calls: Vec<Method>,
     pub create_status: i32,
+    /// How many of the next creations lose the leader of the new service.
+    pub interrupted_creations: u32,
     pub evict_status: i32,
     /// Of the last question about devices.
     pub mem_ratio: f32,
@@ -67,8 +70,9 @@ impl AsyncHandler for FakeEngine {
                 let request: PoolCreateReq = decode_body(&body)?;
                 let svc_reps = request.ranks[..1].to_vec();
                 script.last_create = Some(request);
-                PoolCreateResp { status: script.create_status, svc_ldr: svc_reps[0], svc_reps, ..Default::default() }
-                    .encode_to_vec()
+                let status = if script.interrupted_creations > 0 { Der::NOTLEADER.rc() } else { script.create_status };
+                script.interrupted_creations = script.interrupted_creations.saturating_sub(1);
+                PoolCreateResp { status, svc_ldr: svc_reps[0], svc_reps, ..Default::default() }.encode_to_vec()
             }
             Method::Health => {
                 daos_proto::ctl::EngineHealthResp { rank: self.index, ..Default::default() }.encode_to_vec()
