@@ -4,6 +4,7 @@
 mod support;
 
 use daos_common::Der;
+use daos_proto::chk::{PoolLook, RankLook, ServiceLook};
 use daos_proto::control::status::error_of;
 use daos_proto::ctl::{HealthReq, RanksReq, ScanNvmeReq, SmdQueryReq, StorageFormatReq, StorageScanReq};
 use daos_proto::drpc::Method;
@@ -214,7 +215,7 @@ async fn interrupted_creation_starts_over() {
     host.wait(MemberState::Joined).await;
     let mut mgmt = host.mgmt().await;
     let mut interrupt = async |label: &str, times: u32| {
-        host.script.lock().unwrap().interrupted_creations = times;
+        host.script.lock().unwrap().interruptions = times;
         let outcome = mgmt.pool_create(create(label)).await.map(drop).map_err(|status| error_of(&status).code());
         let mut calls = std::mem::take(&mut host.script.lock().unwrap().calls);
         calls.retain(|call| matches!(call, Method::PoolCreate | Method::PoolDestroy));
@@ -230,6 +231,47 @@ async fn interrupted_creation_starts_over() {
     let (outcome, calls, state) = interrupt("stuck", 1).await;
     assert_eq!((outcome, state.as_deref()), (Err(Der::NOTLEADER), Some("Destroying")));
     assert_eq!(calls.iter().filter(|call| **call == Method::PoolCreate).count(), 1);
+    host.stop().await;
+}
+
+/// Aim: the checker repeats an exclusion and a change of the label at the next leader of the pool's service.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn interrupted_repairs_are_repeated() {
+    let dir = tempfile::tempdir().unwrap();
+    let (config, listener) = configure(dir.path(), 1, None).await;
+    let host = Host::start(config, listener).await;
+    host.wait(MemberState::Joined).await;
+    let mut mgmt = host.mgmt().await;
+    let uuid = "a".repeat(32);
+    mgmt.pool_create(PoolCreateReq { uuid: uuid.clone(), ..create("tank") }).await.unwrap();
+    mgmt.system_stop(SystemStopReq::default()).await.unwrap();
+    host.script.lock().unwrap().check_mode = true;
+    mgmt.system_check_enable(CheckEnableReq::default()).await.unwrap();
+
+    for (label, damaged_targets, repair) in
+        [("pond", vec![], Method::PoolSetProp), ("tank", vec![1], Method::PoolExclude)]
+    {
+        let service =
+            ServiceLook { leads: true, replicas: vec![0], ranks: vec![0], label: label.into(), ..Default::default() };
+        let pool = PoolLook { uuid: uuid.clone(), damaged_targets, service: Some(service), ..Default::default() };
+        host.script.lock().unwrap().look.ranks = vec![RankLook { pools: vec![pool], ..Default::default() }];
+        host.script.lock().unwrap().interruptions = 2;
+        mgmt.system_check_start(CheckStartReq::default()).await.unwrap();
+        let ended = async {
+            loop {
+                let check = mgmt.system_check_query(CheckQueryReq::default()).await.unwrap().into_inner();
+                if check.ins_status() != daos_proto::chk::CheckInstStatus::CisRunning {
+                    return check.reports;
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        let reports = tokio::time::timeout(support::LIMIT, ended).await.unwrap();
+        assert_eq!(reports.iter().map(|report| report.result).collect::<Vec<_>>(), [0], "{reports:?}");
+        assert_eq!(host.script.lock().unwrap().calls.iter().filter(|call| **call == repair).count(), 3);
+        // Waits until the check has released its lock.
+        mgmt.system_check_stop(CheckStopReq::default()).await.unwrap();
+    }
     host.stop().await;
 }
 

@@ -3,6 +3,7 @@
 use daos_common::Der;
 use daos_launcher::config as launcher;
 use daos_proto::Message;
+use daos_proto::chk::LookResp;
 use daos_proto::control::{Caller, Component, Ctl, Mgmt};
 use daos_proto::ctl::{SmdDevReq, SmdDevResp, SmdDevice};
 use daos_proto::drpc::{AsyncClient, AsyncHandler, Listener, Method, Module, Peer, Reply, Status, decode_body, serve};
@@ -28,8 +29,12 @@ pub struct Script {
     pub group: HashMap<u32, GroupUpdateReq>,
     pub calls: Vec<Method>,
     pub create_status: i32,
-    /// How many of the next creations lose the leader of the new service.
-    pub interrupted_creations: u32,
+    /// During how many of the next creations, exclusions and changes of properties the pool's service loses its leader.
+    pub interruptions: u32,
+    /// Whether engines that start now say that they run for the checker.
+    pub check_mode: bool,
+    /// What the checker finds.
+    pub look: LookResp,
     pub evict_status: i32,
     /// Of the last question about devices.
     pub mem_ratio: f32,
@@ -38,6 +43,14 @@ pub struct Script {
     pub destroy_gate: Arc<tokio::sync::Mutex<()>>,
     pub containers: usize,
     pub last_create: Option<PoolCreateReq>,
+}
+
+impl Script {
+    /// The status of a call that is interrupted, if the next one is.
+    fn interruption(&mut self) -> Option<i32> {
+        self.interruptions = self.interruptions.checked_sub(1)?;
+        Some(Der::NOTLEADER.rc())
+    }
 }
 
 struct FakeEngine {
@@ -70,8 +83,7 @@ impl AsyncHandler for FakeEngine {
                 let request: PoolCreateReq = decode_body(&body)?;
                 let svc_reps = request.ranks[..1].to_vec();
                 script.last_create = Some(request);
-                let status = if script.interrupted_creations > 0 { Der::NOTLEADER.rc() } else { script.create_status };
-                script.interrupted_creations = script.interrupted_creations.saturating_sub(1);
+                let status = script.interruption().unwrap_or(script.create_status);
                 PoolCreateResp { status, svc_ldr: svc_reps[0], svc_reps, ..Default::default() }.encode_to_vec()
             }
             Method::Health => {
@@ -93,7 +105,9 @@ impl AsyncHandler for FakeEngine {
                 let device = SmdDevice { role_bits: 1, ..Default::default() };
                 SmdDevResp { status: 0, devices: vec![device] }.encode_to_vec()
             }
-            Method::PoolSetProp => PoolSetPropResp { status: 0 }.encode_to_vec(),
+            Method::PoolSetProp => PoolSetPropResp { status: script.interruption().unwrap_or(0) }.encode_to_vec(),
+            Method::PoolExclude => PoolExcludeResp { status: script.interruption().unwrap_or(0) }.encode_to_vec(),
+            Method::ChkLook => script.look.encode_to_vec(),
             Method::PoolGetAcl => AclResp { status: 0, acl: None }.encode_to_vec(),
             Method::ListContainers => {
                 let containers = vec![list_cont_resp::Cont::default(); script.containers];
@@ -153,7 +167,7 @@ impl Host {
             fakes.push(tokio::spawn(async move {
                 let _ = serve(drpc, fake, std::future::pending()).await;
             }));
-            let mut watch = instance.watch();
+            let (mut watch, script) = (instance.watch(), Arc::clone(&script));
             let server_socket = socket_dir.join("daos_server.sock");
             fakes.push(tokio::spawn(async move {
                 let mut last = None;
@@ -167,6 +181,7 @@ impl Host {
                         drpc_listener_sock: socket.display().to_string(),
                         instance_idx: index,
                         ntgts: 2,
+                        check_mode: script.lock().unwrap().check_mode,
                         incarnation: u64::from(pid),
                         ..Default::default()
                     };

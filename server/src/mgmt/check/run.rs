@@ -5,12 +5,14 @@
 
 use super::Checks;
 use super::compare::{Choice, Found, Known, PHASES, Repair};
+use crate::base::reason::status_in;
 use crate::base::time::now_s;
-use crate::mgmt::pool_ops::PROP_LABEL;
+use crate::mgmt::pool_ops::{LEADERS_MAX, PROP_LABEL};
 use crate::system::checker::{Checker, DRY_RUN, Finding, result_of};
 use crate::system::member::MemberState;
 use crate::system::state::{Change, PoolService, State};
 use daos_common::{Der, Error, Result};
+use daos_proto::Message;
 use daos_proto::chk::{
     CheckFlag as Flag, CheckInconsistAction as Action, CheckPoolStatus as PoolStatus, CheckScanPhase as Phase, LookReq,
     LookResp, MendReq, RankLook, mend_req,
@@ -217,7 +219,7 @@ impl Checks {
                 let target_idx = target.into_iter().collect();
                 let id = pool.to_string();
                 let request = PoolExcludeReq { id, rank, target_idx, force: true, ..self.about(known) };
-                let answer: PoolExcludeResp = self.pools.ask_engine(&on, Method::PoolExclude, &request).await?;
+                let answer: PoolExcludeResp = self.ask_leader(&on, Method::PoolExclude, &request).await?;
                 Error::from_status(answer.status, "excluding it")
             }
             Repair::Relabel(label) => {
@@ -225,10 +227,26 @@ impl Checks {
                 let svc_ranks = known.leader().map(|(rank, _)| rank).into_iter().collect();
                 let (sys, id) = (self.server.config.name.clone(), pool.to_string());
                 let request = PoolSetPropReq { sys, id, svc_ranks, properties: vec![property] };
-                let answer: PoolSetPropResp = self.pools.ask_engine(&on, Method::PoolSetProp, &request).await?;
+                let answer: PoolSetPropResp = self.ask_leader(&on, Method::PoolSetProp, &request).await?;
                 Error::from_status(answer.status, "setting the label")
             }
         }
+    }
+
+    /// Sends a change to the pool's service, and again if its leader steps down. During a check there is no other change to undo.
+    async fn ask_leader<R: Message + Default>(
+        &self,
+        ranks: &[u32],
+        method: Method,
+        request: &impl Message,
+    ) -> Result<R> {
+        for _ in 1..LEADERS_MAX {
+            let answer = self.pools.ask_engine(ranks, method, request).await?;
+            if status_in(&answer) != Der::NOTLEADER.rc() {
+                return Ok(answer);
+            }
+        }
+        self.pools.ask_engine(ranks, method, request).await
     }
 
     fn about(&self, known: &Known) -> PoolExcludeReq {
