@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from clients import Python
 from daos_control import Code, ControlError
-from launcher import ask, run
+from launcher import ask, run, wait_for
 from servers import SMALL, System
 
 #: Longer than the election timeout of a pool service, and than its wait for a quorum to store a change.
@@ -52,6 +52,22 @@ def test_changes_that_the_old_leader_drops(system: System, python: Python) -> No
     with followers_stopped(system, ELECTION_S, 1):
         run("dmg pool set-prop tank label:vat")
     assert python.labels() == [python("query_pool", pool="vat")["label"]] == ["vat"]
+
+
+@pytest.mark.parametrize("change", ["exclude", "drain"])
+def test_rank_leaves_at_the_next_leader(system: System, python: Python, change: str) -> None:
+    rank = next(host.rank for host in system.hosts if host.rank != ask("pool query tank")["svc_ldr"])
+    with followers_stopped(system, ELECTION_S, 1):
+        run(f"dmg pool {change} tank --ranks {rank}")
+    wait_for("the rank to be out", lambda: python("query_pool", pool="tank")["disabled_ranks"] == [rank])
+
+
+def test_resize_is_finished_by_the_next_leader(system: System, python: Python) -> None:
+    """The engine repeats this one itself, as it does an extension."""
+    before = ask("pool query tank")["tier_stats"][0]["total"]
+    with followers_stopped(system, ELECTION_S, 1):
+        run("dmg pool resize tank --scm-size 128MiB")
+    wait_for("the new size", lambda: ask("pool query tank")["tier_stats"][0]["total"] == 2 * before)
 
 
 @contextlib.contextmanager

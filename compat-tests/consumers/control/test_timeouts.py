@@ -1,14 +1,18 @@
 """Failures that the clients notice only after many seconds."""
 
+import os
 import select
 import signal
 import socket
 import socketserver
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
+import pytest
 from clients import Client
-from daos_control import Code
+from daos_control import Code, ControlError
+from launcher import ask
 from servers import SMALL, System, mock_server
 from test_failures import create_across
 
@@ -64,3 +68,19 @@ def test_no_quorum(system: System, both: list[Client]) -> None:
         for host in stopped:
             host.process.send_signal(signal.SIGCONT)
     assert [client.labels() for client in both] == [[], []]
+
+
+def test_pool_service_stays_without_a_quorum(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, unopened: Client) -> None:
+    """On a system of its own, since the stopped ranks are found dead. The call ends long before its timeout of five minutes."""
+    for name in ("DAOS_CONTROL_CONFIG", "DAOS_AGENT_DRPC_DIR"):
+        monkeypatch.setenv(name, "")
+    with System(tmp_path) as system:
+        system.boot([system.new_host(f"host{number}") for number in range(3)])
+        unopened("open", path=system.config())
+        unopened("create_pool", label="tank", **SMALL)
+        leader = ask("pool query tank")["svc_ldr"]
+        for engine in (engine for host in system.hosts if host.rank != leader for engine in host.engines()):
+            os.kill(engine, signal.SIGSTOP)
+        with pytest.raises(ControlError) as raised:
+            unopened("overwrite_pool_acl", pool="tank", entries=["A::joe@:r"])
+        assert raised.value.code == Code.NOTLEADER, raised.value
