@@ -206,31 +206,20 @@ async fn pools() {
     host.stop().await;
 }
 
-/// Aim: a creation whose new service loses its leader is undone and starts over, three times at most, and never on top of leftovers.
+/// Aim: a creation whose new service loses its leader is undone, and fails. It doesn't start over under the same UUID, where replicas of
+/// the first attempt could take the new pool for theirs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn interrupted_creation_starts_over() {
+async fn interrupted_creation_is_undone() {
     let dir = tempfile::tempdir().unwrap();
     let (config, listener) = configure(dir.path(), 1, None).await;
     let host = Host::start(config, listener).await;
     host.wait(MemberState::Joined).await;
     let mut mgmt = host.mgmt().await;
-    let mut interrupt = async |label: &str, times: u32| {
-        host.script.lock().unwrap().interruptions = times;
-        let outcome = mgmt.pool_create(create(label)).await.map(drop).map_err(|status| error_of(&status).code());
-        let mut calls = std::mem::take(&mut host.script.lock().unwrap().calls);
-        calls.retain(|call| matches!(call, Method::PoolCreate | Method::PoolDestroy));
-        let pools = mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools;
-        (outcome, calls, pools.into_iter().find(|pool| pool.label == label).map(|pool| pool.state))
-    };
-    let undone = [Method::PoolCreate, Method::PoolDestroy].repeat(3);
-
-    assert_eq!(interrupt("twice", 2).await, (Ok(()), undone[..5].to_vec(), Some("Ready".into())));
-    assert_eq!(interrupt("always", u32::MAX).await, (Err(Der::NOTLEADER), undone, None));
-
-    host.script.lock().unwrap().destroy_status = Der::UNREACH.rc();
-    let (outcome, calls, state) = interrupt("stuck", 1).await;
-    assert_eq!((outcome, state.as_deref()), (Err(Der::NOTLEADER), Some("Destroying")));
-    assert_eq!(calls.iter().filter(|call| **call == Method::PoolCreate).count(), 1);
+    host.script.lock().unwrap().interruptions = 1;
+    assert_eq!(error_of(&mgmt.pool_create(create("tank")).await.unwrap_err()).code(), Der::NOTLEADER);
+    assert!(host.script.lock().unwrap().calls.contains(&Method::PoolDestroy));
+    assert_eq!(mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools, []);
+    mgmt.pool_create(create("tank")).await.unwrap();
     host.stop().await;
 }
 

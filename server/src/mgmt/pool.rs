@@ -4,7 +4,7 @@
 //! anything and removed after everything is destroyed, so that a crash in between leaves a trace that a repeated
 //! request finds.
 
-use super::pool_ops::{LEADERS_MAX, Pools, label_of};
+use super::pool_ops::{Pools, label_of};
 use super::pool_size::{Place, Wish, per_rank};
 use super::rename::check_free;
 use crate::base::time::now_s;
@@ -61,34 +61,21 @@ impl PoolLifecycle {
         PoolLifecycle { server, pools, serial: Arc::default() }
     }
 
-    /// Creates a pool, and starts over if its new service loses its leader meanwhile. A repeated request for a UUID that is Ready gets
-    /// that pool's data.
+    /// Creates a pool. A repeated request for a UUID that is Ready gets that pool's data.
     ///
     /// # Errors
     /// `INVAL` for a wrong label, size or set of ranks, `EXIST` for a label, or another label's UUID, in use, `AGAIN` while
     /// a pool of that UUID is in the making. A failure on the engines is the `status` of the answer; nothing is left behind then.
-    pub async fn pool_create(&self, request: PoolCreateReq) -> Result<PoolCreateResp> {
+    pub async fn pool_create(&self, mut request: PoolCreateReq) -> Result<PoolCreateResp> {
         self.server.checked(&request.sys)?;
         self.pools.refuse_while_checking()?;
         let _one_at_a_time = self.serial.lock().await;
+        let state = self.server.system()?.state();
         let uuid = match request.uuid.is_empty() {
             true => Uuid::new_v4(),
             false => Uuid::parse_str(&request.uuid)
                 .map_err(|_| Der::INVAL.err(format!("pool create: {:?} is not a UUID", request.uuid)))?,
         };
-        for _ in 1..LEADERS_MAX {
-            let response = self.try_create(uuid, request.clone()).await?;
-            // The record stays until the attempt is undone on the engines.
-            if response.status != Der::NOTLEADER.rc() || self.server.system()?.state().pools.contains_key(&uuid) {
-                return Ok(response);
-            }
-            tracing::warn!("pool {uuid}: its new service has lost its leader; the creation starts over");
-        }
-        self.try_create(uuid, request).await
-    }
-
-    async fn try_create(&self, uuid: Uuid, mut request: PoolCreateReq) -> Result<PoolCreateResp> {
-        let state = self.server.system()?.state();
         let label = label_of(&request.properties);
         match state.pools.get(&uuid) {
             Some(pool) if pool.state == PoolState::Ready && label.is_some_and(|label| label != pool.label) => {

@@ -75,8 +75,6 @@ const LOOK: Duration = Duration::from_millis(200);
 
 /// Property number of the label.
 pub(super) const PROP_LABEL: u32 = 1;
-/// How many leaders of a pool's service may step down under one creation or repair before it fails.
-pub(super) const LEADERS_MAX: u32 = 3;
 
 /// Operations on pools that exist. An engine of this host passes them to the pool's service.
 #[derive(Clone)]

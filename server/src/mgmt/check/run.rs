@@ -7,7 +7,7 @@ use super::Checks;
 use super::compare::{Choice, Found, Known, PHASES, Repair};
 use crate::base::reason::status_in;
 use crate::base::time::now_s;
-use crate::mgmt::pool_ops::{LEADERS_MAX, PROP_LABEL};
+use crate::mgmt::pool_ops::PROP_LABEL;
 use crate::system::checker::{Checker, DRY_RUN, Finding, result_of};
 use crate::system::member::MemberState;
 use crate::system::state::{Change, PoolService, State};
@@ -31,6 +31,8 @@ use uuid::Uuid;
 /// How long the service of a pool may take to find a leader, and between looks.
 const ELECTION: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(250);
+/// How often a repair is sent to a pool's service that keeps losing its leader.
+const ATTEMPTS: u32 = 3;
 
 impl Checks {
     /// Pools that ranks have and the database doesn't.
@@ -240,11 +242,13 @@ impl Checks {
         method: Method,
         request: &impl Message,
     ) -> Result<R> {
-        for _ in 1..LEADERS_MAX {
+        for _ in 1..ATTEMPTS {
             let answer = self.pools.ask_engine(ranks, method, request).await?;
-            if status_in(&answer) != Der::NOTLEADER.rc() {
+            if status_in(&answer) != Der::NOTLEADER.rc() || self.checking.stops.load(Ordering::Relaxed) {
                 return Ok(answer);
             }
+            // This host may have ceased to lead the management service.
+            self.server.checked(&self.server.config.name)?;
         }
         self.pools.ask_engine(ranks, method, request).await
     }
