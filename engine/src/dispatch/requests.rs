@@ -100,7 +100,11 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
             Opcode::TargetCreateUpgraded | Opcode::TargetCreateBalanced => {
                 encode(service.target_create_upgraded(wire::decode(&body)?).await)
             }
-            Opcode::TargetDestroy => encode(service.target_destroy(wire::decode(&body)?).await),
+            Opcode::TargetDestroy => {
+                let request: wire::mgmt::TargetDestroyRequest = wire::decode(&body)?;
+                service.cancel_creation(request.pool).await?;
+                encode(service.target_destroy(request).await)
+            }
             Opcode::TargetUpgrade => encode(service.shards.upgrade_stores(wire::decode(&body)?).await),
             Opcode::TargetInspect => encode(service.shards.inspect_targets(wire::decode(&body)?).await),
             Opcode::TargetRenew => {

@@ -183,7 +183,17 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
             loopback,
         });
         let shards = Rc::new(RankPools { node: node.clone(), cluster: cluster.clone(), records, maps });
-        Service { node, cluster, shards, counters: setup.counters, up, pools, changing, outages: RefCell::default() }
+        Service {
+            node,
+            cluster,
+            shards,
+            counters: setup.counters,
+            up,
+            pools,
+            changing,
+            creations: Default::default(),
+            outages: RefCell::default(),
+        }
     });
     Ok((service, remote, inbox, stopped))
 }

@@ -1,21 +1,25 @@
-//! Creation of a pool: pool shards and replicas of the service on its ranks, then the pool's own records, proposed by this one.
+//! Creation of a pool: pool shards and replicas of the service on its ranks, then the pool's own records, proposed by the replica
+//! that leads.
 
 use super::pool_view::props_of;
-use super::pools::{destroy_everywhere, parse};
+use super::pools::{delete_shards, parse};
 use crate::pool::service::PoolService;
 use crate::pool::upgrade::{BALANCES_SINCE, UPGRADES_SINCE};
 use crate::pool_db::extras::{Extra, TargetSize};
 use crate::pool_db::props::Creation;
 use crate::pool_db::reconfiguration::{replicas_wanted, spread};
+use crate::service::creations::CreationGuard;
 use crate::service::state::Service;
+use crate::shards::pool_client::is_elsewhere;
 use daos_common::acl::{Acl, Entry, Ownership};
 use daos_common::label::check_label;
 use daos_common::pool_map::{Balancing, DomainKind, PoolMap, RankPlace, Spared, Target};
 use daos_common::props::{Prop, PropValue, Settable, po};
 use daos_common::{Der, Rank, Result, props};
-use daos_proto::mgmt;
+use daos_proto::drpc::Method;
+use daos_proto::{Message, mgmt};
 use daos_wire::Opcode;
-use daos_wire::mgmt::TargetCreateRequest;
+use daos_wire::mgmt::{ForwardReply, ForwardRequest, TargetCreateRequest};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -30,7 +34,7 @@ const LOOK: Duration = Duration::from_millis(20);
 /// # Errors
 /// `INVAL`: UUID, ranks, sizes, fault domains, properties or ACL; `OOG`: a rank that isn't in the group; `NOSPACE`;
 /// `CANCELED`: it is destroyed meanwhile; what a rank says. Nothing is left of the pool then.
-pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
+pub async fn create(service: Rc<Service>, mut request: mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
     let pool = parse(&request.uuid)?;
     if service.node.rank() == Rank::NONE {
         return Err(Der::INPROGRESS.err("this engine has no rank yet"));
@@ -38,13 +42,11 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
     if let Ok(there) = service.pool(pool) {
         return Ok(answer(&service, &there, &request));
     }
+    let creation = service.creations.begin(pool)?;
     let ranks = until_known(&service, || ranks(&service, &request)).await?;
-    let (mut props, mut map, asked) =
-        (properties(&request)?, map(&service, &request, &ranks)?, props_of(&request.properties)?);
+    let (props, map, asked) = (properties(&request)?, map(&service, &request, &ranks)?, props_of(&request.properties)?);
     let asked = props::get(&asked, po::GLOBAL_VERSION).map(|_| props::number(&asked, po::GLOBAL_VERSION));
-    let size = TargetSize::of_rank(&request.tier_bytes, most_targets(&map))?;
-    let size = TargetSize { mem_ratio: is_in_part(&request).then_some(request.mem_ratio), ..size };
-    let [scm_bytes, data_bytes] = size.times(1);
+    let [scm_bytes, data_bytes] = target_size(&request, &map)?.times(1);
     let shares = TargetCreateRequest {
         pool,
         scm_bytes,
@@ -55,22 +57,32 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
     };
     let made = async {
         let version = create_shards(&service, &map, &shares, asked).await?;
-        if version == props::BALANCED_POOL_VERSION {
-            map.balancing = Balancing::On(map.version);
-        }
-        let value = PropValue::Number(version);
-        props::merge(&mut props, &[Prop { number: po::GLOBAL_VERSION, value }]);
-        found_service(&service, &shares, map, props, size).await
+        // Another rank must come to the same records from it.
+        request.ranks = ranks.iter().map(|rank| rank.0).collect();
+        request.rank_targets = ranks.iter().map(|rank| map.targets_of(*rank).len() as u32).collect();
+        request.properties.retain(|property| property.number != po::GLOBAL_VERSION);
+        let value = Some(mgmt::pool_property::Value::Numval(version));
+        request.properties.push(mgmt::PoolProperty { number: po::GLOBAL_VERSION, value });
+        found_service(&service, &creation, &shares, &request).await
     };
-    if let Err(error) = made.await {
-        if let Err(left) = destroy_everywhere(&service, pool, ranks).await {
-            tracing::error!("pool {pool}: what was made of it cannot be removed: {left}");
+    let outcome = made.await;
+    match creation.check().and(outcome) {
+        Ok(answer) => {
+            tracing::info!("pool {pool} is made on {} ranks", ranks.len());
+            Ok(answer)
         }
-        return Err(error.at(format!("creating pool {pool}")));
+        Err(error) => {
+            if let Err(left) = delete_shards(&service, pool, ranks).await {
+                tracing::error!("pool {pool}: what was made of it cannot be removed: {left}");
+            }
+            Err(error.at(format!("creating pool {pool}")))
+        }
     }
-    let there = service.pool(pool)?;
-    tracing::info!("pool {pool} ({:?}) is made on {} ranks", there.db.label(), ranks.len());
-    Ok(answer(&service, &there, &request))
+}
+
+fn target_size(request: &mgmt::PoolCreateReq, map: &PoolMap) -> Result<TargetSize> {
+    let size = TargetSize::of_rank(&request.tier_bytes, most_targets(map))?;
+    Ok(TargetSize { mem_ratio: is_in_part(request).then_some(request.mem_ratio), ..size })
 }
 
 /// Creates the shards with the `global_version` that is asked for, or else the newest that is of use and that all ranks know; which
@@ -93,33 +105,69 @@ async fn create_shards(
         let Err(error) = create(opcode).await else { return Ok(version) };
         let older = service.cluster.require_version(ranks, since).await.err();
         match older.filter(|older| older.code() == Der::NOTSUPPORTED) {
-            Some(_) if asked.is_none() => destroy_everywhere(service, shares.pool, ranks.to_vec()).await?,
+            Some(_) if asked.is_none() => delete_shards(service, shares.pool, ranks.to_vec()).await?,
             older => return Err(older.unwrap_or(error)),
         }
     }
     create(Opcode::TargetCreate).await.map(|_| props::POOL_VERSION - 1)
 }
 
+/// Starts the first election, and has the winner write the pool's records. That is this rank, unless it stalls.
 async fn found_service(
     service: &Rc<Service>,
+    creation: &CreationGuard<'_>,
     shares: &TargetCreateRequest,
-    map: PoolMap,
-    props: Vec<Prop>,
-    size: TargetSize,
-) -> Result<()> {
-    let (pool, service_ranks, created) = (shares.pool, shares.service_ranks.clone(), service.node.clock.now());
-    let replica = service.replica(pool).map_err(|error| {
-        if service.pools.borrow().contains_key(&pool) {
-            error
-        } else {
-            Der::CANCELED.err("another request destroys it")
+    request: &mgmt::PoolCreateReq,
+) -> Result<mgmt::PoolCreateResp> {
+    let replica = service.replica(shares.pool)?.db.replica.clone();
+    replica.found(&shares.service_ranks).await?;
+    let deadline = service.node.runtime.now() + service.node.timeout;
+    loop {
+        creation.check()?;
+        let outcome = match replica.leader() {
+            Some(rank) if rank == service.node.rank() => found_here(service, request).await,
+            Some(rank) => found_at(service, rank, request).await.map_err(|error| error.at(format!("rank {rank}"))),
+            None => Err(Der::NOTLEADER.err("none is elected")),
+        };
+        if let Some(failure) = replica.failure() {
+            return Err(Der::IO.err(failure));
         }
-    })?;
-    replica
-        .found(&service.cluster, Creation { pool, map, props, service_ranks, created, size: size.change()? })
-        .await?;
+        match outcome {
+            Err(error) if is_elsewhere(&error) && service.node.runtime.now() > deadline => {
+                let ranks = Vec::from_iter(shares.service_ranks.iter().map(|rank| rank.0));
+                return Err(
+                    Der::TIMEDOUT.err(format!("its service on ranks {ranks:?} has no leader: {}", error.message()))
+                );
+            }
+            Err(error) if is_elsewhere(&error) => service.node.runtime.sleep(LOOK).await,
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Has another rank run [`found_here`].
+async fn found_at(service: &Rc<Service>, rank: Rank, request: &mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
+    let request = ForwardRequest { method: Method::PoolCreate as i32 as u32, body: request.encode_to_vec() };
+    let reply: ForwardReply = service.cluster.call_rank(rank, Opcode::MgmtForward, &request).await?;
+    mgmt::PoolCreateResp::decode(reply.body.as_slice()).map_err(|error| Der::PROTO.err(error.to_string()))
+}
+
+/// Writes the records of a pool whose shards exist, unless it has them. The request names all ranks, and the pool's version.
+///
+/// # Errors
+/// `NOTLEADER`: this rank doesn't lead its service; those of [`Service::replica`] and [`PoolService::found`].
+pub(super) async fn found_here(service: &Rc<Service>, request: &mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
+    let pool = parse(&request.uuid)?;
+    let (replica, service_ranks) = (service.replica(pool)?, service.shards.service_ranks(pool)?);
+    let ranks = Vec::from_iter(request.ranks.iter().copied().map(Rank));
+    let (props, mut map) = (properties(request)?, map(service, request, &ranks)?);
+    if props::number(&props, po::GLOBAL_VERSION) == props::BALANCED_POOL_VERSION {
+        map.balancing = Balancing::On(map.version);
+    }
+    let (size, created) = (target_size(request, &map)?.change()?, service.node.clock.now());
+    replica.found(&service.cluster, Creation { pool, map, props, service_ranks, created, size }).await?;
     replica.pool_map.push_map(&service.cluster);
-    Ok(())
+    Ok(answer(service, &replica, request))
 }
 
 /// Ranks for the replicas of the service: this one, then those that share the fewest hosts with the others. As many as the

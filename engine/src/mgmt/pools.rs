@@ -228,6 +228,10 @@ pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Re
             // Nothing is left that could confirm the answer.
             done(method, destroy(service.clone(), pool, request).await)
         }
+        Method::PoolCreate => match decode_body(body) {
+            Ok(request) => Ok(pool_create::found_here(service, &request).await?.encode_to_vec()),
+            Err(status) => Err(status),
+        },
         Method::PoolDrain => here!(mgmt::PoolDrainReq, drain),
         Method::PoolEvict => here!(mgmt::PoolEvictReq, evict),
         Method::PoolExclude => here!(mgmt::PoolExcludeReq, exclude),
@@ -289,8 +293,14 @@ fn named(mut ranks: Vec<Rank>, up: &[u32]) -> Vec<Rank> {
     ranks
 }
 
+/// Ends a pool, also one that is still being created.
+async fn destroy_everywhere(service: &Rc<Service>, pool: Uuid, ranks: Vec<Rank>) -> Result<()> {
+    service.cancel_creation(pool).await?;
+    delete_shards(service, pool, ranks).await
+}
+
 /// Deletes a pool's pool shards: this rank's, which may hold its service, last.
-pub(super) async fn destroy_everywhere(service: &Rc<Service>, pool: Uuid, ranks: Vec<Rank>) -> Result<()> {
+pub(super) async fn delete_shards(service: &Rc<Service>, pool: Uuid, ranks: Vec<Rank>) -> Result<()> {
     let request = TargetDestroyRequest { pool };
     let others: Vec<Rank> = ranks.into_iter().filter(|&rank| rank != service.node.rank()).collect();
     service.cluster.broadcast_all::<_, ()>(&others, Opcode::TargetDestroy, &request).await?;

@@ -5,7 +5,7 @@ use super::tickets::Tickets;
 use super::unnamed_groups::UnnamedGroups;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
-use crate::pool_db::db::{LOOK, PoolDb};
+use crate::pool_db::db::PoolDb;
 use crate::pool_db::props::Creation;
 use crate::pool_db::records::{Change, FORMAT_VERSION, FORMAT_WITHOUT_LOSSES, Meta};
 use crate::pool_db::state::State;
@@ -78,30 +78,16 @@ impl PoolService {
         Ok(own)
     }
 
-    /// Founds the service of a new pool; what is there already stays.
+    /// Writes the first records of a new pool; what is there already stays.
     ///
     /// # Errors
-    /// `INVAL`: a property; `TIMEDOUT`: too few of the other replicas answer; `CANCELED`: the pool is destroyed meanwhile; `NOSPACE`,
-    /// `IO`.
+    /// `NOTLEADER`: this replica doesn't lead, or no longer; `INVAL`: a property; `NOSPACE`.
     pub async fn found(self: &Rc<Self>, cluster: &Rc<Cluster>, creation: Creation) -> Result<()> {
-        self.try_to_found(cluster, creation).await.map_err(|error| match self.db.replica.failure() {
-            Some(failure) => Der::IO.err(failure),
-            None if self.db.replica.is_stopped() => Der::CANCELED.err("another request destroys it"),
-            None => error,
-        })
-    }
-
-    async fn try_to_found(self: &Rc<Self>, cluster: &Rc<Cluster>, creation: Creation) -> Result<()> {
         let Creation { pool, mut map, props, service_ranks, created, size } = creation;
-        map.make_at(created);
-        self.db.replica.found(&service_ranks).await?;
-        let began = cluster.node.runtime.now();
-        while !self.db.replica.leads() && !self.db.replica.has_ended() {
-            if cluster.node.runtime.now().duration_since(began) > cluster.node.timeout {
-                return Err(Der::TIMEDOUT.err(format!("ranks {service_ranks:?} don't agree on a leader")));
-            }
-            cluster.node.runtime.sleep(LOOK).await;
+        if !self.db.leads() {
+            return Err(Der::NOTLEADER.err(format!("rank {} has not taken over", cluster.node.rank())));
         }
+        map.make_at(created);
         let create = async {
             match self.db.is_founded() {
                 true => Ok(()),

@@ -271,6 +271,11 @@ impl Replica {
         self.raft.members().voter_ids().eq([self.raft.metrics().borrow_watched().id])
     }
 
+    /// The leader, as far as this replica knows.
+    pub fn leader(&self) -> Option<Rank> {
+        self.raft.metrics().borrow_watched().current_leader.map(Rank)
+    }
+
     /// Whether this one leads and has the newest records.
     pub fn leads(&self) -> bool {
         self.work.borrow().leads

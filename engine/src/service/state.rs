@@ -1,5 +1,6 @@
 //! [`Service`]: the parts of the service thread, and the replicas of pool services that are on this rank.
 
+use super::creations::Creations;
 use crate::membership::cluster::Cluster;
 use crate::node::state::Node;
 use crate::pool::service::PoolService;
@@ -34,6 +35,7 @@ pub struct Service {
     pub(crate) pools: RefCell<HashMap<Uuid, Result<Rc<PoolService>>>>,
     /// Those that are out of service, or just back.
     pub(crate) outages: RefCell<HashMap<Uuid, Outage>>,
+    pub(crate) creations: Creations,
     /// Held while pools are made or deleted on this rank: one at a time.
     pub(crate) changing: futures_util::lock::Mutex<()>,
 }

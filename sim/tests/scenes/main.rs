@@ -3,6 +3,7 @@
 mod claims;
 mod clocks;
 mod commits;
+mod creation;
 mod disks;
 #[cfg(feature = "planted")]
 mod extension;
