@@ -7,7 +7,7 @@ use daos_common::Der;
 use daos_proto::chk::{PoolLook, RankLook, ServiceLook};
 use daos_proto::control::status::error_of;
 use daos_proto::ctl::{HealthReq, RanksReq, ScanNvmeReq, SmdQueryReq, StorageFormatReq, StorageScanReq};
-use daos_proto::drpc::Method;
+use daos_proto::drpc::{Method, Ticket, Ticketed};
 use daos_proto::mgmt::*;
 use daos_proto::shared::{ClusterEventReq, RasEvent};
 use daos_server::base::sys;
@@ -206,8 +206,7 @@ async fn pools() {
     host.stop().await;
 }
 
-/// Aim: a creation whose new service loses its leader is undone, and fails. It doesn't start over under the same UUID, where replicas of
-/// the first attempt could take the new pool for theirs.
+/// Aim: a creation that fails with `NOTLEADER`, as on an engine of 0.3, is undone and can be repeated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_creation_is_undone() {
     let dir = tempfile::tempdir().unwrap();
@@ -220,6 +219,29 @@ async fn interrupted_creation_is_undone() {
     assert!(host.script.lock().unwrap().calls.contains(&Method::PoolDestroy));
     assert_eq!(mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools, []);
     mgmt.pool_create(create("tank")).await.unwrap();
+    host.stop().await;
+}
+
+/// Aim: a leader that dies with a deletion may have made it, so its successor's refusal isn't passed on. That of the same leader is.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn change_whose_leader_dies_is_undecided() {
+    let dir = tempfile::tempdir().unwrap();
+    let (config, listener) = configure(dir.path(), 1, None).await;
+    let host = Host::start(config, listener).await;
+    host.wait(MemberState::Joined).await;
+    let mut mgmt = host.mgmt().await;
+    mgmt.pool_create(create("tank")).await.unwrap();
+    let ticket =
+        |rank, number| Ticketed { message: AclResp::default(), ticket: Some(Ticket { rank, tenure_hlc: 1, number }) };
+    let answer = |status| Ticketed { message: AclResp { status, acl: None }, ticket: None };
+    for (next_leader, status, expected) in
+        [(0, Der::NONEXIST.rc(), Err(Der::NONEXIST)), (1, Der::NONEXIST.rc(), Err(Der::NOTLEADER)), (1, 0, Ok(()))]
+    {
+        host.script.lock().unwrap().acl_answers =
+            [ticket(0, 1), ticket(next_leader, 2), ticket(next_leader, 3), answer(status)].into();
+        let request = DeleteAclReq { id: "tank".into(), principal: "u:ann@".into(), ..Default::default() };
+        assert_eq!(mgmt.pool_delete_acl(request).await.map(drop).map_err(|status| error_of(&status).code()), expected);
+    }
     host.stop().await;
 }
 

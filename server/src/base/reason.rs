@@ -1,7 +1,7 @@
 //! The engines' reasons for failures. Their answers travel through the server with only a status; the message is kept beside the call
 //! of the control plane that has asked, and goes to its caller with that status.
 
-use daos_common::{Error, Result};
+use daos_common::{Der, Error, Result};
 use daos_proto::Message;
 use daos_proto::drpc::Reason;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,6 +36,15 @@ pub fn status_in(answer: &impl Message) -> i32 {
     let first = Answer::decode(answer.encode_to_vec().as_slice()).map_or(0, |answer| answer.status);
     // Other numbers there mean something else.
     first.min(0) as i32
+}
+
+/// An answer that has only this status.
+///
+/// # Errors
+/// `PROTO`: such answers have none.
+pub fn failed<R: Message + Default>(code: Der) -> Result<R> {
+    R::decode(Answer { status: code.rc().into() }.encode_to_vec().as_slice())
+        .map_err(|error| Der::PROTO.err(error.to_string()))
 }
 
 /// The outcome that a status of engines stands for.

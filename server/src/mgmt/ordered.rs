@@ -4,7 +4,7 @@
 //! later change of the pool has come, which a repeat could undo.
 
 use super::pool_ops::{POOL_LIMIT, PoolRequest, Pools};
-use crate::base::reason::status_in;
+use crate::base::reason::{failed, status_in};
 use daos_common::{Der, Result};
 use daos_proto::Message;
 use daos_proto::drpc::{Method, Ticket, Ticketed};
@@ -38,7 +38,7 @@ impl NewestChanges {
 enum Attempt<R> {
     /// It was carried out or refused, or no leader was found.
     Final(R),
-    /// The leader that took it has lost its quorum, and can't tell whether it took effect.
+    /// The leader that it was sent to has lost its quorum, or has died. It may have taken effect.
     Interrupted(R),
 }
 
@@ -88,6 +88,10 @@ impl Pools {
             if ticket.is_none() {
                 let is_interrupted = request.ticket != blank && status_in(&answer) == Der::NOTLEADER.rc();
                 return Ok(if is_interrupted { Attempt::Interrupted(answer) } else { Attempt::Final(answer) });
+            }
+            let tenure = |ticket: Option<Ticket>| ticket.map(|it| (it.rank, it.tenure_hlc));
+            if request.ticket != blank && tenure(ticket) != tenure(request.ticket) {
+                return failed(Der::NOTLEADER).map(Attempt::Interrupted);
             }
             request.ticket = ticket;
         }

@@ -6,14 +6,16 @@ use daos_proto::Message;
 use daos_proto::chk::LookResp;
 use daos_proto::control::{Caller, Component, Ctl, Mgmt};
 use daos_proto::ctl::{SmdDevReq, SmdDevResp, SmdDevice};
-use daos_proto::drpc::{AsyncClient, AsyncHandler, Listener, Method, Module, Peer, Reply, Status, decode_body, serve};
+use daos_proto::drpc::{
+    AsyncClient, AsyncHandler, Listener, Method, Module, Peer, Reply, Status, Ticketed, decode_body, serve,
+};
 use daos_proto::mgmt::*;
 use daos_proto::srv::NotifyReadyReq;
 use daos_server::config::{self, ServerConfig};
 use daos_server::daemon;
 use daos_server::daemon::Running;
 use daos_server::system::member::MemberState;
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -33,6 +35,8 @@ pub struct Script {
     pub interruptions: u32,
     /// Whether engines that start now say that they run for the checker.
     pub check_mode: bool,
+    /// The answers to the next deletions of ACL entries.
+    pub acl_answers: VecDeque<Ticketed<AclResp>>,
     /// What the checker finds.
     pub look: LookResp,
     pub evict_status: i32,
@@ -108,6 +112,7 @@ impl AsyncHandler for FakeEngine {
             Method::PoolSetProp => PoolSetPropResp { status: script.interruption().unwrap_or(0) }.encode_to_vec(),
             Method::PoolExclude => PoolExcludeResp { status: script.interruption().unwrap_or(0) }.encode_to_vec(),
             Method::ChkLook => script.look.encode_to_vec(),
+            Method::PoolDeleteAcl => script.acl_answers.pop_front().unwrap().encode_to_vec(),
             Method::PoolGetAcl => AclResp { status: 0, acl: None }.encode_to_vec(),
             Method::ListContainers => {
                 let containers = vec![list_cont_resp::Cont::default(); script.containers];
