@@ -143,6 +143,16 @@ type DestroyOptions struct {
 func (c *Client) CreatePool(ctx context.Context, spec PoolSpec) (CreatedPool, error) {
 	ctx, cancel := withDefaultTimeout(ctx, createTimeout)
 	defer cancel()
+	created, err := c.createPool(ctx, spec)
+	// An interrupted attempt has left the UUID on ranks that are down.
+	if spec.UUID == "" && errors.Is(err, DerBusy) {
+		return c.createPool(ctx, spec)
+	}
+	return created, err
+}
+
+// createPool chooses a new UUID if spec has none.
+func (c *Client) createPool(ctx context.Context, spec PoolSpec) (CreatedPool, error) {
 	if err := spec.complete(); err != nil {
 		return CreatedPool{}, err
 	}

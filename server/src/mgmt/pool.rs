@@ -21,9 +21,8 @@ use daos_proto::mgmt::{
     PoolEvictResp, PoolExtendReq, PoolExtendResp, PoolProperty, PoolResizeReq, PoolResizeResp, pool_property,
 };
 use rand::seq::SliceRandom;
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -31,6 +30,8 @@ use uuid::Uuid;
 const CREATE_LIMIT: Duration = Duration::from_secs(600);
 /// Within so many seconds all engines have heard of a rank that has joined.
 const SETTLING_S: u64 = 5;
+/// How long a creation waits for ranks that have just joined to drop an earlier pool with its UUID.
+const LEFTOVERS_LIMIT: Duration = Duration::from_secs(3 * SETTLING_S);
 /// Property number of the redundancy factor.
 const PROP_RD_FAC: u32 = 11;
 /// Redundancy factor of a pool whose request names none, if it has enough hosts.
@@ -65,7 +66,7 @@ impl PoolLifecycle {
     ///
     /// # Errors
     /// `INVAL` for a wrong label, size or set of ranks, `EXIST` for a label, or another label's UUID, in use, `AGAIN` while
-    /// a pool of that UUID is in the making. A failure on the engines is the `status` of the answer; nothing is left behind then.
+    /// a pool of that UUID is in the making, `BUSY` while ranks that are down have one. A failure on the engines is the `status` of the answer; nothing is left behind then.
     pub async fn pool_create(&self, mut request: PoolCreateReq) -> Result<PoolCreateResp> {
         self.server.checked(&request.sys)?;
         self.pools.refuse_while_checking()?;
@@ -87,6 +88,7 @@ impl PoolLifecycle {
             Some(pool) => self.discard(pool.clone()).await?,
             None => {}
         }
+        self.free_uuid(uuid).await?;
         let plan = self.plan(&self.server.system()?.state(), uuid, &request)?;
         let add = |state: &State| {
             check_free(state, &plan.pool.label, uuid).map(|()| Some(Change::AddPool(plan.pool.clone())))
@@ -116,6 +118,34 @@ impl PoolLifecycle {
                 self.undo(plan.pool).await;
                 Err(error.at(format!("creating pool {uuid}")))
             }
+        }
+    }
+
+    /// Removes what ranks still have of an earlier pool with this UUID. Engines tell pools apart by their UUIDs alone: old replicas would
+    /// take part in the new service, and old shards would be used again.
+    ///
+    /// # Errors
+    /// `BUSY`: some of these ranks are down; `AGAIN`: they don't answer, or keep restarting.
+    async fn free_uuid(&self, pool: Uuid) -> Result<()> {
+        let began = Instant::now();
+        loop {
+            let state = self.server.system()?.state();
+            let Some(left_on) = state.leftovers.get(&pool) else { return Ok(()) };
+            let down = Vec::from_iter(left_on.iter().copied().filter(|rank| !is_joined(&state, *rank)));
+            if !down.is_empty() {
+                let text = format!("ranks {} are down, and may still have an earlier pool {pool}", ranks::format(down));
+                return Err(Der::BUSY.err(text).or_remedy("take another UUID, or start them"));
+            }
+            if began.elapsed() > LEFTOVERS_LIMIT {
+                let ranks = ranks::format(left_on.iter().copied());
+                return Err(Der::AGAIN.err(format!("ranks {ranks} still have an earlier pool {pool}; try again")));
+            }
+            match self.clear_leftovers(pool).await {
+                Ok(()) if !self.server.system()?.state().leftovers.contains_key(&pool) => return Ok(()),
+                Ok(()) => {}
+                Err(error) => tracing::warn!("ranks still have a part of pool {pool}: {error}"),
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
 
@@ -379,8 +409,9 @@ impl PoolLifecycle {
                 tracing::debug!("pool {} is not wholly destroyed yet: {error}", pool.uuid);
             }
         }
-        for (pool, left_on) in &state.leftovers {
-            if let Err(error) = self.clear_leftovers(*pool, left_on).await {
+        for pool in state.leftovers.keys() {
+            let _one_at_a_time = self.serial.lock().await;
+            if let Err(error) = self.clear_leftovers(*pool).await {
                 tracing::debug!("ranks still have a part of pool {pool}: {error}");
             }
         }
@@ -396,12 +427,13 @@ impl PoolLifecycle {
         }
     }
 
-    async fn clear_leftovers(&self, pool: Uuid, left_on: &BTreeSet<u32>) -> Result<()> {
-        let _one_at_a_time = self.serial.lock().await;
+    /// The caller holds `serial`.
+    async fn clear_leftovers(&self, pool: Uuid) -> Result<()> {
         let (state, began_s) = (self.server.system()?.state(), now_s());
+        let Some(left_on) = state.leftovers.get(&pool) else { return Ok(()) };
         let back = |state: &State| left_on.iter().copied().filter(|rank| is_settled(state, *rank, began_s)).collect();
         let ranks: Vec<u32> = back(&state);
-        // One that was made anew under that UUID is left alone.
+        // An earlier release may have made a pool anew under that UUID, or the checker may have entered it again.
         if ranks.is_empty() || state.pools.contains_key(&pool) {
             return Ok(());
         }
@@ -455,6 +487,10 @@ impl PoolLifecycle {
             Err(error) => Err(error),
         }
     }
+}
+
+fn is_joined(state: &State, rank: u32) -> bool {
+    state.members.get(&rank).is_some_and(|member| member.state == MemberState::Joined)
 }
 
 /// Whether a rank is in the system, and was long enough at a time for all engines to have known it.

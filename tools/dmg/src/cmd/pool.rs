@@ -103,12 +103,21 @@ impl Create {
             PoolSize::PerRank(bytes) => request.tier_bytes = bytes.to_vec(),
             PoolSize::Share(share) => request.tier_bytes = share_of_free(context, share, &request.ranks).await?,
         }
-        let answer = context
-            .mgmt("creating the pool", LONG_TIMEOUT, |mut client| {
+        let send = async |request: &PoolCreateReq| {
+            let create = |mut client: daos_proto::control::Mgmt| {
                 let request = request.clone();
                 async move { client.pool_create(request).await }
-            })
-            .await?;
+            };
+            context.mgmt("creating the pool", LONG_TIMEOUT, create).await
+        };
+        let answer = match send(&request).await {
+            // An interrupted attempt has left the UUID on ranks that are down.
+            Err(error) if error.code() == Der::BUSY => {
+                request.uuid = Uuid::new_v4().to_string();
+                send(&request).await?
+            }
+            answer => answer?,
+        };
         Error::from_status(answer.status, format!("creating pool {}", self.label))?;
         Ok(created(&request.uuid, &answer))
     }

@@ -7,6 +7,7 @@ meanwhile, nor miss one that it has renamed itself.
 from __future__ import annotations
 
 import contextlib
+import functools
 import grp
 import os
 import pwd
@@ -125,10 +126,10 @@ class Client:
         identity = as_uuid(uuid) if uuid else str(uuid4())
         if not identity:
             raise failure(Code.INVAL, f'pool {label}: "{uuid}" is not a UUID; give one, or none')
-        reply = self._call(
+        create = functools.partial(
+            self._call,
             _CREATE,
             _deadline(timeout_s),
-            uuid=identity,
             user=_principal(user or _own_user()),
             user_group=_principal(group or _own_group()),
             acl=_texts(acl),
@@ -141,6 +142,14 @@ class Client:
             num_svc_reps=num_svc_reps,
             mem_ratio=mem_ratio,
         )
+        try:
+            reply = create(uuid=identity)
+        except ControlError as error:
+            if uuid or error.code != Code.BUSY:
+                raise
+            # An interrupted attempt has left the UUID on ranks that are down.
+            identity = str(uuid4())
+            reply = create(uuid=identity)
         return convert(reply, CreatedPool, uuid=identity)
 
     def list_pools(self, *, timeout_s: float = TIMEOUT_S) -> list[Pool]:
