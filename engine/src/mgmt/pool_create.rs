@@ -148,7 +148,12 @@ async fn found_service(
 /// Has another rank run [`found_here`].
 async fn found_at(service: &Rc<Service>, rank: Rank, request: &mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
     let request = ForwardRequest { method: Method::PoolCreate as i32 as u32, body: request.encode_to_vec() };
-    let reply: ForwardReply = service.cluster.call_rank(rank, Opcode::MgmtForward, &request).await?;
+    let reply: ForwardReply = match service.cluster.call_rank(rank, Opcode::MgmtForward, &request).await {
+        Err(error) if error.code() == Der::PROTO => {
+            return Err(Der::NOTSUPPORTED.err("it leads the new service, and is of an older release; try again"));
+        }
+        reply => reply?,
+    };
     mgmt::PoolCreateResp::decode(reply.body.as_slice()).map_err(|error| Der::PROTO.err(error.to_string()))
 }
 
