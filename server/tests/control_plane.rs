@@ -206,7 +206,7 @@ async fn pools() {
     host.stop().await;
 }
 
-/// Aim: a creation that fails with `NOTLEADER`, as on an engine of 0.3, is undone and can be repeated.
+/// Aim: a creation that fails with `NOTLEADER`, as on an engine of 0.3, or whose engine ends, is undone and can be repeated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_creation_is_undone() {
     let dir = tempfile::tempdir().unwrap();
@@ -217,8 +217,25 @@ async fn interrupted_creation_is_undone() {
     host.script.lock().unwrap().interruptions = 1;
     assert_eq!(error_of(&mgmt.pool_create(create("tank")).await.unwrap_err()).code(), Der::NOTLEADER);
     assert!(host.script.lock().unwrap().calls.contains(&Method::PoolDestroy));
+    host.script.lock().unwrap().ends_in_creation = true;
+    let ended = error_of(&mgmt.pool_create(create("tank")).await.unwrap_err());
+    assert!(ended.code() == Der::UNREACH && ended.message().contains("engine 0 has ended"), "{ended}");
     assert_eq!(mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools, []);
     mgmt.pool_create(create("tank")).await.unwrap();
+    host.stop().await;
+}
+
+/// Aim: a rank of the pool destroys it. If that one stalls with the request, it counts as having leftovers, and the UUID isn't reused.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pool_is_destroyed_by_its_own_rank() {
+    let dir = tempfile::tempdir().unwrap();
+    let (config, listener) = configure(dir.path(), 2, None).await;
+    let host = Host::start(config, listener).await;
+    host.wait(MemberState::Joined).await;
+    let mut mgmt = host.mgmt().await;
+    mgmt.pool_create(PoolCreateReq { ranks: vec![1], ..create("tank") }).await.unwrap();
+    mgmt.pool_destroy(PoolDestroyReq { id: "tank".into(), ..Default::default() }).await.unwrap();
+    assert_eq!(host.script.lock().unwrap().destroyers[0], 1);
     host.stop().await;
 }
 
@@ -231,14 +248,19 @@ async fn change_whose_leader_dies_is_undecided() {
     host.wait(MemberState::Joined).await;
     let mut mgmt = host.mgmt().await;
     mgmt.pool_create(create("tank")).await.unwrap();
-    let ticket =
-        |rank, number| Ticketed { message: AclResp::default(), ticket: Some(Ticket { rank, tenure_hlc: 1, number }) };
-    let answer = |status| Ticketed { message: AclResp { status, acl: None }, ticket: None };
-    for (next_leader, status, expected) in
-        [(0, Der::NONEXIST.rc(), Err(Der::NONEXIST)), (1, Der::NONEXIST.rc(), Err(Der::NOTLEADER)), (1, 0, Ok(()))]
-    {
-        host.script.lock().unwrap().acl_answers =
-            [ticket(0, 1), ticket(next_leader, 2), ticket(next_leader, 3), answer(status)].into();
+    let ticket = |rank, number| {
+        Some(Ticketed { message: AclResp::default(), ticket: Some(Ticket { rank, tenure_hlc: 1, number }) })
+    };
+    let answer = |status| Some(Ticketed { message: AclResp { status, acl: None }, ticket: None });
+    let refusal = answer(Der::NONEXIST.rc());
+    for (answers, expected) in [
+        (vec![ticket(0, 1), ticket(0, 2), refusal.clone()], Err(Der::NONEXIST)),
+        (vec![ticket(0, 1), ticket(1, 1), ticket(1, 2), refusal.clone()], Err(Der::NOTLEADER)),
+        (vec![ticket(0, 1), ticket(1, 1), ticket(1, 2), answer(0)], Ok(())),
+        (vec![ticket(0, 1), None, ticket(1, 1), refusal], Err(Der::NOTLEADER)),
+        (vec![ticket(0, 1), None, None, ticket(1, 1), answer(0)], Ok(())),
+    ] {
+        host.script.lock().unwrap().acl_answers = answers.into();
         let request = DeleteAclReq { id: "tank".into(), principal: "u:ann@".into(), ..Default::default() };
         assert_eq!(mgmt.pool_delete_acl(request).await.map(drop).map_err(|status| error_of(&status).code()), expected);
     }

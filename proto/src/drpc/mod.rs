@@ -128,9 +128,7 @@ fn status_error(status: Status, method: Method) -> Error {
         Status::FailedUnmarshalCall => (Der::PROTO, "the listener could not decode the call"),
         Status::FailedUnmarshalPayload => (Der::PROTO, "the listener could not decode the call's body"),
         Status::FailedMarshal => (Der::PROTO, "the listener could not encode its answer"),
-        Status::Success | Status::Submitted | Status::Failure => {
-            (Der::MISC, "the listener failed or is shutting down; see its log")
-        }
+        Status::Success | Status::Submitted | Status::Failure => (Der::MISC, "the listener failed"),
     };
     code.err(format!("dRPC call {method}: {what} ({})", status.as_str_name()))
 }

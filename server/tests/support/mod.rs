@@ -31,12 +31,16 @@ pub struct Script {
     pub group: HashMap<u32, GroupUpdateReq>,
     pub calls: Vec<Method>,
     pub create_status: i32,
+    /// Whether the engine ends during the next creation.
+    pub ends_in_creation: bool,
     /// During how many of the next creations, exclusions and changes of properties the pool's service loses its leader.
     pub interruptions: u32,
     /// Whether engines that start now say that they run for the checker.
     pub check_mode: bool,
-    /// The answers to the next deletions of ACL entries.
-    pub acl_answers: VecDeque<Ticketed<AclResp>>,
+    /// The answers to the next deletions of ACL entries. `None`: the engine ends meanwhile.
+    pub acl_answers: VecDeque<Option<Ticketed<AclResp>>>,
+    /// The engines that were asked to destroy pools.
+    pub destroyers: Vec<u32>,
     /// What the checker finds.
     pub look: LookResp,
     pub evict_status: i32,
@@ -83,6 +87,7 @@ impl AsyncHandler for FakeEngine {
                 script.group.insert(self.index, decode_body(&body)?);
                 GroupUpdateResp { status: 0 }.encode_to_vec()
             }
+            Method::PoolCreate if std::mem::take(&mut script.ends_in_creation) => return Err(Status::Failure),
             Method::PoolCreate => {
                 let request: PoolCreateReq = decode_body(&body)?;
                 let svc_reps = request.ranks[..1].to_vec();
@@ -94,7 +99,10 @@ impl AsyncHandler for FakeEngine {
                 daos_proto::ctl::EngineHealthResp { rank: self.index, ..Default::default() }.encode_to_vec()
             }
             Method::SetSecret => DaosResp::default().encode_to_vec(),
-            Method::PoolDestroy => PoolDestroyResp { status: script.destroy_status }.encode_to_vec(),
+            Method::PoolDestroy => {
+                script.destroyers.push(self.index);
+                PoolDestroyResp { status: script.destroy_status }.encode_to_vec()
+            }
             Method::PoolEvict => {
                 let request: PoolEvictReq = decode_body(&body)?;
                 PoolEvictResp { status: script.evict_status, count: i32::from(request.machine == "n1") }.encode_to_vec()
@@ -112,7 +120,7 @@ impl AsyncHandler for FakeEngine {
             Method::PoolSetProp => PoolSetPropResp { status: script.interruption().unwrap_or(0) }.encode_to_vec(),
             Method::PoolExclude => PoolExcludeResp { status: script.interruption().unwrap_or(0) }.encode_to_vec(),
             Method::ChkLook => script.look.encode_to_vec(),
-            Method::PoolDeleteAcl => script.acl_answers.pop_front().unwrap().encode_to_vec(),
+            Method::PoolDeleteAcl => script.acl_answers.pop_front().unwrap().ok_or(Status::Failure)?.encode_to_vec(),
             Method::PoolGetAcl => AclResp { status: 0, acl: None }.encode_to_vec(),
             Method::ListContainers => {
                 let containers = vec![list_cont_resp::Cont::default(); script.containers];
