@@ -134,7 +134,15 @@ impl Storage {
                 remove_all(&path)?;
             }
         }
+        for path in entries(&self.memory)?.into_iter().filter(|path| is_arena(path)) {
+            fs::remove_file(&path).map_err(|error| Error::from(error).at(path.display()))?;
+        }
         Ok(())
+    }
+
+    /// The file in `memory` that backs an arena with MD-on-SSD. It has this name only while it is allocated, before it holds any data.
+    pub(super) fn arena_path(memory: &Path, pool: Uuid, target: u32) -> PathBuf {
+        memory.join(format!("{pool}-{target}.arena"))
     }
 
     /// The pools, with their records or why there is none.
@@ -297,6 +305,12 @@ pub(super) fn interrupted(root: &Path) -> Result<BTreeSet<Uuid>> {
     Ok(pools)
 }
 
+/// Whether it is a [`Storage::arena_path`].
+fn is_arena(path: &Path) -> bool {
+    let parts = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".arena")?.rsplit_once('-'));
+    parts.is_some_and(|(pool, target)| Uuid::parse_str(pool).is_ok() && target.parse::<u32>().is_ok())
+}
+
 fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
     let listed = fs::read_dir(directory).map_err(|error| Error::from(error).at(directory.display()))?;
     let paths = listed.map(|entry| entry.map(|entry| entry.path()));
@@ -350,8 +364,10 @@ mod tests {
         let newborn = storage.begin(pool).unwrap();
         fs::write(newborn.join("vos-0"), b"x").unwrap();
         assert!(!storage.has(pool));
+        let (arena, foreign) = (Storage::arena_path(dir.path(), pool, 1), dir.path().join("my-1.arena"));
+        fs::write(&arena, b"").and(fs::write(&foreign, b"")).unwrap();
         storage.clean().unwrap();
-        assert!(!newborn.exists());
+        assert!(!newborn.exists() && !arena.exists() && foreign.exists());
         storage.begin(pool).unwrap();
         let record = PoolRecord::new(2, 0, vec![Rank(3)]);
         storage.finish(pool, &record).unwrap();

@@ -2,6 +2,7 @@
 //!
 //! Allocating, mapping and unmapping an arena take time that grows with it, and are offloaded.
 
+use super::directory::Storage;
 use super::prefill::Prefill;
 use super::store::{Kept, Store};
 use super::tier::Tiers;
@@ -238,6 +239,6 @@ impl Media {
             Provisioning::Thick => Memory::File,
             Provisioning::Thin => Memory::ThinFile,
         };
-        Ok(on_device.unwrap_or_else(|| file(self.memory.join(format!("{pool}-{}.arena", self.target)))))
+        Ok(on_device.unwrap_or_else(|| file(Storage::arena_path(&self.memory, pool, self.target))))
     }
 }
