@@ -196,6 +196,8 @@ async fn pools() {
     let partly = error_of(&mgmt.pool_destroy(forced).await.unwrap_err());
     assert!(partly.code() == Der::UNREACH && partly.message().contains("without another request"), "{partly}");
     assert_eq!(mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools.len(), 2);
+    let going = error_of(&mgmt.pool_create(create("barrel")).await.unwrap_err());
+    assert!(going.code() == Der::AGAIN && going.message().contains("being destroyed"), "{going}");
     host.script.lock().unwrap().destroy_status = 0;
     let gone = async {
         while mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools.len() > 1 {
@@ -258,6 +260,7 @@ async fn change_whose_leader_dies_is_undecided() {
         (vec![ticket(0, 1), ticket(1, 1), ticket(1, 2), refusal.clone()], Err(Der::NOTLEADER)),
         (vec![ticket(0, 1), ticket(1, 1), ticket(1, 2), answer(0)], Ok(())),
         (vec![ticket(0, 1), None, ticket(1, 1), refusal], Err(Der::NOTLEADER)),
+        (vec![None, None, ticket(1, 1), answer(0)], Ok(())),
         (vec![ticket(0, 1), None, None, ticket(1, 1), answer(0)], Ok(())),
     ] {
         host.script.lock().unwrap().acl_answers = answers.into();

@@ -242,11 +242,12 @@ impl Instance {
         };
         let call = async { AsyncClient::connect(socket)?.call(method, body).await };
         match tokio::time::timeout(limit, call).await {
-            // An engine's listener fails a call only when the service thread has ended.
-            Ok(Err(error)) if error.code() == Der::MISC => Err(Der::UNREACH.err(format!(
-                "engine {} has ended during {method}; see `dmg system query`, and try again",
-                self.index
-            ))),
+            // Its socket is gone, or closed, or its listener has no service thread left to ask.
+            Ok(Err(error)) if matches!(error.code(), Der::NONEXIST | Der::UNREACH | Der::MISC) => Err(Der::UNREACH
+                .err(format!(
+                    "engine {} has ended before it answered {method}; see `dmg system query`, and try again",
+                    self.index
+                ))),
             Ok(result) => result,
             Err(_) => Err(Der::TIMEDOUT.err(format!(
                 "engine {} didn't answer {method} within {} s",

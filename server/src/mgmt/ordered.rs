@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 /// How long after its first interruption a change is still sent again.
 const REPEAT_LIMIT: Duration = Duration::from_secs(15);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// By the pool's UUID: the newest change that is under way, as the flag that tells it of a later one.
 #[derive(Default)]
@@ -63,8 +62,6 @@ impl Pools {
         loop {
             match self.attempt(method, &mut request, may_send).await {
                 Ok(Attempt::Interrupted(_)) => {}
-                // The server may not know yet that the engine has ended.
-                Err(error) if error.code() == Der::UNREACH => tokio::time::sleep(RETRY_PAUSE).await,
                 Ok(Attempt::Final(answer)) if status_in(&answer) == 0 => return Ok(answer),
                 // A refusal would hide that the first attempt may have taken effect: it may have deleted what is missing now.
                 _ => return Ok(undecided),
@@ -87,11 +84,14 @@ impl Pools {
         while may_send() {
             // In each round: this host may have ceased to lead.
             let ranks = self.address(&mut request.message)?;
-            let Ticketed { message: answer, ticket } = match self.ask_engine(&ranks, method, &*request).await {
-                Err(error) if error.code() == Der::UNREACH && request.ticket != blank => {
-                    return failed(Der::NOTLEADER).map(Attempt::Interrupted);
-                }
-                answer => answer?,
+            let Ticketed { message: answer, ticket } = match request.ticket == blank {
+                true => self.ask_engine(&ranks, method, &*request).await?,
+                false => match self.ask_engine_once(&ranks, method, &*request).await {
+                    Err(error) if error.code() == Der::UNREACH => {
+                        return failed(Der::NOTLEADER).map(Attempt::Interrupted);
+                    }
+                    answer => answer?,
+                },
             };
             if ticket.is_none() {
                 let is_interrupted = request.ticket != blank && status_in(&answer) == Der::NOTLEADER.rc();

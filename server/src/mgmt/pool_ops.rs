@@ -18,7 +18,7 @@ use daos_proto::mgmt::{
     PoolSetPropResp, PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
 };
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What a query tells that doesn't say what it asks for: space, rebuild, ranks out of service (bits of `DAOS_PIB`).
 const ASK_USUAL: u64 = 1 | 1 << 1 | 1 << 3;
@@ -72,6 +72,8 @@ pub(super) const POOL_LIMIT: Duration = Duration::from_secs(300);
 
 /// Between looks whether an engine that was asked stands still.
 const LOOK: Duration = Duration::from_millis(200);
+/// How long a call is sent again while the engines that it goes to have ended.
+const FAILOVER_LIMIT: Duration = Duration::from_secs(5);
 
 /// Property number of the label.
 pub(super) const PROP_LABEL: u32 = 1;
@@ -116,12 +118,33 @@ impl Pools {
         Ok(request.service_ranks().clone())
     }
 
+    /// As [`Pools::ask_engine_once`], and again if that engine ends: it takes a moment until the server knows, and asks another.
+    pub(super) async fn ask_engine<R: Message + Default>(
+        &self,
+        ranks: &[u32],
+        method: Method,
+        request: &impl Message,
+    ) -> Result<R> {
+        let mut first_failure = None;
+        loop {
+            match self.ask_engine_once(ranks, method, request).await {
+                Err(error)
+                    if error.code() == Der::UNREACH
+                        && first_failure.get_or_insert_with(Instant::now).elapsed() < FAILOVER_LIMIT =>
+                {
+                    tokio::time::sleep(LOOK).await;
+                }
+                answer => return answer,
+            }
+        }
+    }
+
     /// Has an engine of this host carry out a call about a pool, best one of `ranks`; another one when that turns out to stand
     /// still, and one of another host if none is up here.
     ///
     /// # Errors
-    /// `NO_SERVICE`: none is up; those of the call.
-    pub(super) async fn ask_engine<R: Message + Default>(
+    /// `NO_SERVICE`: none is up; `UNREACH`: it has ended, perhaps during the call; those of the call.
+    pub(super) async fn ask_engine_once<R: Message + Default>(
         &self,
         ranks: &[u32],
         method: Method,

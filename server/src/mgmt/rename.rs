@@ -5,7 +5,7 @@
 
 use super::pool_ops::{PROP_LABEL, Pools, label_of};
 use crate::base::reason;
-use crate::system::state::{Change, PoolService, State};
+use crate::system::state::{Change, PoolService, PoolState, State};
 use daos_common::label::check_label;
 use daos_common::{Der, Result};
 use daos_proto::drpc::Method;
@@ -113,12 +113,17 @@ impl Pools {
 }
 
 /// # Errors
-/// `EXIST`: another pool than `pool` has the label, or is getting it.
+/// `EXIST`: another pool than `pool` has the label, or is getting it; `AGAIN`: one that is on its way out.
 pub(super) fn check_free(state: &State, label: &str, pool: Uuid) -> Result<()> {
     let holders = state.pools.values().map(|it| (it.uuid, it.label.as_str())).chain(reservations(state));
     let mut others = holders.filter(|(other, _)| *other != pool && state.pools.contains_key(other));
     let Some((other, _)) = others.find(|(_, taken)| *taken == label) else { return Ok(()) };
     let taken = match state.pool_by_label(label) {
+        Some(holder) if holder.state != PoolState::Ready => {
+            let going = Der::AGAIN
+                .err(format!("the label {label:?} is of pool {other}, which is unfinished or being destroyed"));
+            return Err(going.or_remedy("try again when `dmg pool list` no longer shows it"));
+        }
         Some(_) => format!("a pool with label {label:?} exists already ({other})"),
         None => format!("pool {other} is being renamed to {label:?}"),
     };
