@@ -227,17 +227,29 @@ async fn interrupted_creation_is_undone() {
     host.stop().await;
 }
 
-/// Aim: a rank of the pool destroys it. If that one stalls with the request, it counts as having leftovers, and the UUID isn't reused.
+/// Aim: an engine that stalls with a destruction until it is excluded is killed. It could otherwise destroy a later pool with that UUID.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pool_is_destroyed_by_its_own_rank() {
+async fn an_engine_that_stalls_with_a_destruction_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let (config, listener) = configure(dir.path(), 2, None).await;
     let host = Host::start(config, listener).await;
     host.wait(MemberState::Joined).await;
-    let mut mgmt = host.mgmt().await;
+    let (mut mgmt, mut other) = (host.mgmt().await, host.mgmt().await);
     mgmt.pool_create(PoolCreateReq { ranks: vec![1], ..create("tank") }).await.unwrap();
-    mgmt.pool_destroy(PoolDestroyReq { id: "tank".into(), ..Default::default() }).await.unwrap();
-    assert_eq!(host.script.lock().unwrap().destroyers[0], 1);
+    let pids = || Vec::from_iter(host.running.server.instances.iter().map(|instance| instance.status().pid));
+    let (before, gate) = (pids(), host.script.lock().unwrap().destroy_gate.clone());
+
+    let closed = gate.lock().await;
+    let destroyed =
+        tokio::spawn(
+            async move { other.pool_destroy(PoolDestroyReq { id: "tank".into(), ..Default::default() }).await },
+        );
+    until("the request to arrive", || host.script.lock().unwrap().calls.contains(&Method::PoolDestroy)).await;
+    mgmt.system_exclude(SystemExcludeReq { ranks: "0".into(), ..Default::default() }).await.unwrap();
+    until("engine 0 to end", || pids()[0] != before[0]).await;
+    drop(closed);
+    destroyed.await.unwrap().unwrap();
+    assert_eq!(pids()[1], before[1]);
     host.stop().await;
 }
 
@@ -261,6 +273,8 @@ async fn change_whose_leader_dies_is_undecided() {
         (vec![ticket(0, 1), ticket(1, 1), ticket(1, 2), answer(0)], Ok(())),
         (vec![ticket(0, 1), None, ticket(1, 1), refusal], Err(Der::NOTLEADER)),
         (vec![None, None, ticket(1, 1), answer(0)], Ok(())),
+        // A leader of 0.3 takes no tickets.
+        (vec![None, answer(Der::NONEXIST.rc())], Err(Der::NOTLEADER)),
         (vec![ticket(0, 1), None, None, ticket(1, 1), answer(0)], Ok(())),
     ] {
         host.script.lock().unwrap().acl_answers = answers.into();

@@ -138,6 +138,13 @@ impl Instance {
         self.wanted.send_modify(|_| ());
     }
 
+    /// Kills the engine's process. The supervisor takes it as a crash.
+    pub(crate) fn fence(&self) {
+        if let Some(pid) = self.status().pid {
+            sys::signal(pid, libc::SIGKILL);
+        }
+    }
+
     /// Has the engine reopen its log. One that is starting is told when it is ready: before that, the signal might end it.
     pub fn reopen_log(&self) {
         let mut status = self.watch();

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// How long after its first interruption a change is still sent again.
 const REPEAT_LIMIT: Duration = Duration::from_secs(15);
+/// For the server to notice that an engine has ended.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// By the pool's UUID: the newest change that is under way, as the flag that tells it of a later one.
 #[derive(Default)]
@@ -84,14 +86,13 @@ impl Pools {
         while may_send() {
             // In each round: this host may have ceased to lead.
             let ranks = self.address(&mut request.message)?;
-            let Ticketed { message: answer, ticket } = match request.ticket == blank {
-                true => self.ask_engine(&ranks, method, &*request).await?,
-                false => match self.ask_engine_once(&ranks, method, &*request).await {
-                    Err(error) if error.code() == Der::UNREACH => {
-                        return failed(Der::NOTLEADER).map(Attempt::Interrupted);
-                    }
-                    answer => answer?,
-                },
+            let Ticketed { message: answer, ticket } = match self.ask_engine_once(&ranks, method, &*request).await {
+                // Also with the blank ticket, on which a leader of 0.3 acts.
+                Err(error) if error.code() == Der::UNREACH => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    return failed(Der::NOTLEADER).map(Attempt::Interrupted);
+                }
+                answer => answer?,
             };
             if ticket.is_none() {
                 let is_interrupted = request.ticket != blank && status_in(&answer) == Der::NOTLEADER.rc();

@@ -4,11 +4,10 @@
 //! anything and removed after everything is destroyed, so that a crash in between leaves a trace that a repeated
 //! request finds.
 
-use super::pool_ops::{POOL_LIMIT, Pools, label_of};
+use super::pool_ops::{Pools, label_of};
 use super::pool_size::{Place, Wish, per_rank};
 use super::rename::check_free;
 use crate::base::time::now_s;
-use crate::engine::instance::Instance;
 use crate::node::server::Server;
 use crate::system::member::MemberState;
 use crate::system::properties::add_scrub_defaults;
@@ -153,16 +152,12 @@ impl PoolLifecycle {
 
     async fn create_on_engines(&self, request: &PoolCreateReq) -> Result<PoolCreateResp> {
         // The engine that is asked gets the first replica of the pool's service.
-        match self.local_engine_of(&request.ranks) {
-            Some(engine) => engine.call(Method::PoolCreate, request, CREATE_LIMIT).await,
-            None => self.server.relay(&request.ranks, Method::PoolCreate, request, CREATE_LIMIT).await,
+        match self.server.any_engine(&request.ranks) {
+            Ok(engine) if engine.status().rank.is_some_and(|rank| request.ranks.contains(&rank)) => {
+                engine.call(Method::PoolCreate, request, CREATE_LIMIT).await
+            }
+            _ => self.server.relay(&request.ranks, Method::PoolCreate, request, CREATE_LIMIT).await,
         }
-    }
-
-    /// An engine of this host that is up and has one of these ranks.
-    fn local_engine_of(&self, ranks: &[u32]) -> Option<&Arc<Instance>> {
-        let engine = self.server.any_engine(ranks).ok()?;
-        engine.status().rank.is_some_and(|rank| ranks.contains(&rank)).then_some(engine)
     }
 
     async fn finish_create(&self, mut pool: PoolService, mut response: PoolCreateResp) -> Result<PoolCreateResp> {
@@ -210,7 +205,7 @@ impl PoolLifecycle {
         let state = self.server.system()?.state();
         let svc_ranks =
             state.group().filter(|member| member.state == MemberState::Joined).map(|member| member.rank).collect();
-        let response = self.destroy_on_engines(&pool.ranks, &self.destroy_request(pool.uuid, svc_ranks)).await?;
+        let response = self.destroy_on_engines(&self.destroy_request(pool.uuid, svc_ranks)).await?;
         if response.status == 0 {
             let left_on = |state: &State| {
                 let ranks = pool.ranks.iter().copied().filter(|rank| state.members.contains_key(rank));
@@ -443,23 +438,15 @@ impl PoolLifecycle {
         if ranks.is_empty() || state.pools.contains_key(&pool) {
             return Ok(());
         }
-        let response = self.destroy_on_engines(&ranks, &self.destroy_request(pool, ranks.clone())).await?;
+        let response = self.destroy_on_engines(&self.destroy_request(pool, ranks)).await?;
         Error::from_status(response.status, "destroying it")?;
         let cleared = |state: &State| Ok(Some(Change::ClearLeftovers(pool, back(state).into_iter().collect())));
         self.server.replica()?.commit(cleared).await.map(drop)
     }
 
-    /// Asks one of `holders`, the ranks that have the pool, if one is up. An engine that stalls may carry the request out much later, and
-    /// only of a holder is it noted that it was down, which keeps the UUID from being used again.
-    async fn destroy_on_engines(&self, holders: &[u32], request: &PoolDestroyReq) -> Result<PoolDestroyResp> {
-        let ask_here = || self.pools.ask_engine(holders, Method::PoolDestroy, request);
-        let mut response: PoolDestroyResp = match self.local_engine_of(holders) {
-            Some(_) => ask_here().await?,
-            None => match self.server.relay(holders, Method::PoolDestroy, request, POOL_LIMIT).await {
-                Err(error) if error.code() == Der::NO_SERVICE => ask_here().await?,
-                response => response?,
-            },
-        };
+    async fn destroy_on_engines(&self, request: &PoolDestroyReq) -> Result<PoolDestroyResp> {
+        let mut response: PoolDestroyResp =
+            self.pools.ask_engine(&request.svc_ranks, Method::PoolDestroy, request).await?;
         if response.status == Der::NONEXIST.rc() {
             response.status = 0;
         }

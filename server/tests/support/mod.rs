@@ -39,8 +39,6 @@ pub struct Script {
     pub check_mode: bool,
     /// The answers to the next deletions of ACL entries. `None`: the engine ends meanwhile.
     pub acl_answers: VecDeque<Option<Ticketed<AclResp>>>,
-    /// The engines that were asked to destroy pools.
-    pub destroyers: Vec<u32>,
     /// What the checker finds.
     pub look: LookResp,
     pub evict_status: i32,
@@ -99,10 +97,7 @@ impl AsyncHandler for FakeEngine {
                 daos_proto::ctl::EngineHealthResp { rank: self.index, ..Default::default() }.encode_to_vec()
             }
             Method::SetSecret => DaosResp::default().encode_to_vec(),
-            Method::PoolDestroy => {
-                script.destroyers.push(self.index);
-                PoolDestroyResp { status: script.destroy_status }.encode_to_vec()
-            }
+            Method::PoolDestroy => PoolDestroyResp { status: script.destroy_status }.encode_to_vec(),
             Method::PoolEvict => {
                 let request: PoolEvictReq = decode_body(&body)?;
                 PoolEvictResp { status: script.evict_status, count: i32::from(request.machine == "n1") }.encode_to_vec()
