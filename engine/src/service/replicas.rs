@@ -18,7 +18,7 @@ impl Service {
     /// `NONEXIST`: the pool is not on this rank; `NOSPACE`, `IO`.
     pub async fn learn_replicas(self: &Rc<Self>, request: ReplicasRequest) -> Result<bool> {
         let _changing = self.changing.lock().await;
-        let ReplicasRequest { pool, replicas, since, make } = request;
+        let ReplicasRequest { pool, mut replicas, since, make } = request;
         self.shards.service_ranks(pool)?;
         let path = self.replica_path(pool);
         let known = self.node.on_storage(move |storage| storage.record(pool)).await?;
@@ -39,6 +39,12 @@ impl Service {
                 self.add_pool(pool, PoolService::open(&self.cluster, &path, pool).await);
             }
             if since > known.service_since {
+                // The change is only proposed. If it is never made, the present replicas go on, and what they say is older than this.
+                if make {
+                    let leaving =
+                        Vec::from_iter(known.service_ranks.iter().copied().filter(|rank| !replicas.contains(rank)));
+                    replicas.extend(leaving);
+                }
                 self.record_replicas(pool, replicas, since).await?;
             }
         }

@@ -1,10 +1,12 @@
 //! The management service loses replicas, their disks and their files.
 
 use super::Scene;
+use daos_common::Rank;
 use daos_common::pool_map::Wanted;
 use daos_server::system::member::MemberState;
 use daos_server::system::replica::files::{Files, LOG, SNAPSHOT};
 use daos_sim::world::{MANAGEMENT_REPLICAS, World};
+use daos_wire::pool::ReplicasRequest;
 use std::time::Duration;
 
 async fn until(world: &World, what: &str, holds: impl Fn() -> bool) {
@@ -132,4 +134,18 @@ fn a_slow_rank_creates_its_stores() {
     });
     let took = told.expect("a pool");
     assert!(took > Duration::from_secs(30), "{took:?}");
+}
+
+/// Aim: a rank is told to make a replica that would replace the leader's, and the change is never made. It still finds the leader.
+#[test]
+fn a_rank_finds_the_leader_after_an_aborted_change_of_replicas() {
+    Scene::play(4, 3, "RP_2G1", async |Scene { world, .. }| {
+        let (pool, leader) = (world.state().pool_by_label("tank").unwrap().uuid, world.leader("tank").unwrap());
+        let spare = world.service((0..4).find(|rank| !world.replicas("tank").contains(rank)).unwrap()).unwrap();
+        let replicas = (0..4).filter(|rank| *rank != leader).map(Rank).collect();
+        spare.learn_replicas(ReplicasRequest { pool, replicas, since: 1, make: true }).await.unwrap();
+        world.sleep(Duration::from_secs(10)).await;
+        assert_eq!(world.leader("tank"), Some(leader));
+        spare.shards.scrub_settings(pool).await.unwrap();
+    });
 }
