@@ -198,6 +198,8 @@ async fn pools() {
     assert_eq!(mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools.len(), 2);
     let going = error_of(&mgmt.pool_create(create("barrel")).await.unwrap_err());
     assert!(going.code() == Der::AGAIN && going.message().contains("being destroyed"), "{going}");
+    let rename = PoolSetPropReq { id: "total".into(), properties: create("barrel").properties, ..Default::default() };
+    assert_eq!(error_of(&mgmt.pool_set_prop(rename).await.unwrap_err()).code(), Der::AGAIN);
     host.script.lock().unwrap().destroy_status = 0;
     let gone = async {
         while mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools.len() > 1 {

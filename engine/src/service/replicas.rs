@@ -39,7 +39,8 @@ impl Service {
                 self.add_pool(pool, PoolService::open(&self.cluster, &path, pool).await);
             }
             if since > known.service_since {
-                // The change is only proposed. If it is never made, the present replicas go on, and what they say is older than this.
+                // The change may yet be aborted, and this rank would then ignore the leader's updates, whose index is lower.
+                // So the current replicas stay in the record.
                 if make {
                     let leaving =
                         Vec::from_iter(known.service_ranks.iter().copied().filter(|rank| !replicas.contains(rank)));

@@ -87,7 +87,7 @@ impl Pools {
             // In each round: this host may have ceased to lead.
             let ranks = self.address(&mut request.message)?;
             let Ticketed { message: answer, ticket } = match self.ask_engine_once(&ranks, method, &*request).await {
-                // Also with the blank ticket, on which a leader of 0.3 acts.
+                // Even the request for a ticket may have taken effect: a leader of 0.3 ignores tickets.
                 Err(error) if error.code() == Der::UNREACH => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                     return failed(Der::NOTLEADER).map(Attempt::Interrupted);

@@ -165,7 +165,7 @@ impl Pools {
                 answer = engine.call(method, request, POOL_LIMIT) => return answer,
                 () = excluded => tracing::warn!("engine {} doesn't answer {method}; another is asked", engine.index),
             }
-            // It would end by itself when it goes on, but might first destroy a later pool with that UUID.
+            // The stalled engine still has the request. If it resumed, it could destroy a new pool with the same UUID.
             if method == Method::PoolDestroy && engine.is_joined() {
                 engine.fence();
             }

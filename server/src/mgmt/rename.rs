@@ -113,7 +113,7 @@ impl Pools {
 }
 
 /// # Errors
-/// `EXIST`: another pool than `pool` has the label, or is getting it; `AGAIN`: one that is on its way out.
+/// `EXIST`: another pool than `pool` has the label, or is getting it; `AGAIN`: that pool is unfinished or being destroyed.
 pub(super) fn check_free(state: &State, label: &str, pool: Uuid) -> Result<()> {
     let holders = state.pools.values().map(|it| (it.uuid, it.label.as_str())).chain(reservations(state));
     let mut others = holders.filter(|(other, _)| *other != pool && state.pools.contains_key(other));
