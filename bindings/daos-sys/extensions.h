@@ -91,7 +91,7 @@ daos_cont_serve_recalls(daos_handle_t coh, daos_event_t *ev);
 int
 daos_cont_promise_inode(daos_handle_t coh, daos_obj_id_t directory, const daos_key_t *name, d_sg_list_t *inode, int *bytes);
 
-/** The same of a size and time. `generation` is 0 if they aren't cached. */
+/** The same of a size and time, until this handle changes the file. `generation` is 0 if they aren't cached. */
 int
 daos_cont_promise_stat(daos_handle_t coh, daos_obj_id_t oid, daos_size_t chunk_size, daos_array_stbuf_t *stbuf,
 		       daos_size_t *stored, uint64_t *generation);

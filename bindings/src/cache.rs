@@ -66,7 +66,8 @@ impl ContRef {
         }
     }
 
-    /// As [`ContRef::promise_inode`], of the stat of a file with this chunk size, or of the time of a directory.
+    /// As [`ContRef::promise_inode`], of the stat of a file with this chunk size, or of the time of a directory. The promise of a
+    /// file ends when this handle begins to change it.
     pub fn promise_stat(self, oid: ObjectId, chunk_bytes: u64) -> Option<(ArrayStat, Generation)> {
         let (mut stat, mut stored, mut generation) = (sys::daos_array_stbuf_t { st_size: 0, st_max_epoch: 0 }, 0, 0);
         // SAFETY: the places live through the call.

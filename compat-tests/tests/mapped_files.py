@@ -71,7 +71,24 @@ def a_truncation_passes_waiting_requests():
     assert os.pread(here, 2, MIB - 1) == b"t"
 
 
+def a_page_is_the_first_write_to_its_group():
+    """The lease covers only the groups of chunks 0 and 6. A later write to the page's group, as to some of these chunks, recalls nothing."""
+    for chunk in range(7, 19):
+        here, there = open_both(f"sparse{chunk}")
+        os.ftruncate(here, 7 * MIB)
+        pages = mmap.mmap(here, 0)
+        assert pages[5 * MIB] == 0
+        time.sleep(0.05)
+        for _ in range(3):  # Until the kernel relies on the attributes, which it then does for 20 ms.
+            os.fstat(here)
+        pages[5 * MIB] = 1
+        pages.flush()
+        os.pwrite(there, b"t", chunk * MIB)
+        assert os.lseek(here, 0, os.SEEK_END) == chunk * MIB + 1, chunk
+
+
 a_lock_brings_the_size()
 a_short_append_stores_what_it_says()
 a_file_is_appended_to_itself()
 a_truncation_passes_waiting_requests()
+a_page_is_the_first_write_to_its_group()

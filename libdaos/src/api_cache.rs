@@ -58,7 +58,8 @@ daos_export::export! { Der;
         }))
     }
 
-    /// Gives the cached stat of a file or directory, and promises that for a moment. `generation` is 0 if it isn't cached.
+    /// Gives the cached stat of a file or directory, and promises that for a moment, or until this handle changes the file.
+    /// `generation` is 0 if it isn't cached.
     fn daos_cont_promise_stat(
         coh: daos_handle_t,
         oid: daos_obj_id_t,

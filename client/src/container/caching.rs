@@ -68,7 +68,8 @@ impl Container {
         promised.map(|(inode, _)| inode)
     }
 
-    /// As [`Container::promise_inode`], of a directory's time or of a file with this chunk size.
+    /// As [`Container::promise_inode`], of a directory's time or of a file with this chunk size. The promise of a file ends when this
+    /// handle begins to change it: that may add a group which isn't leased.
     pub fn promise_stat(&self, oid: ObjectId, chunk_cells: u64, now: Instant) -> Option<CachedStat> {
         let mut table = self.cache()?.lock();
         if oid.type_byte() != TYPE_BYTE_ARRAY {

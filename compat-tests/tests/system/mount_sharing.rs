@@ -224,7 +224,7 @@ fn mapped_files() {
     if !there_is_fuse() {
         return;
     }
-    let system = System::start_in_memory(&[]);
+    let system = System::start_in_memory(&["--targets", "4"]);
     let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
     succeeds(&system, &format!("python3 '{}'", tree().join("compat-tests/tests/mapped_files.py").display()));
 }

@@ -10,13 +10,20 @@ struct Written {
     at: Duration,
 }
 
+/// A value that a holder's cache has promised.
+struct Promise {
+    value: u64,
+    client: u32,
+    at: Duration,
+    until: Duration,
+}
+
 #[derive(Default)]
 pub(super) struct History {
     /// The highest value that anybody has tried to write.
     pub(super) attempted: u64,
     written: Vec<Written>,
-    /// Each with the holder, and when it was given.
-    promised: Vec<Written>,
+    promised: Vec<Promise>,
 }
 
 impl History {
@@ -38,16 +45,23 @@ impl History {
     }
 
     pub(super) fn promise(&mut self, value: u64, client: u32, at: Duration) {
-        self.promised.push(Written { value, client, at });
+        self.promised.push(Promise { value, client, at, until: at + PROMISE_TIME });
+    }
+
+    /// Ends the promises of a client that begins to write the file.
+    pub(super) fn withdraw_promises(&mut self, client: u32, at: Duration) {
+        for promise in self.promised.iter_mut().filter(|promise| promise.client == client) {
+            promise.until = promise.until.min(at);
+        }
     }
 
     /// The first promise during which another client's write of a higher value was acknowledged.
     pub(super) fn broken_promise(&self) -> Option<String> {
         self.promised.iter().find_map(|promise| {
             let breaks = |write: &&Written| {
-                write.value > promise.value && write.client != promise.client && write.at < promise.at + PROMISE_TIME
+                write.value > promise.value && write.client != promise.client && write.at < promise.until
             };
-            let (Written { value, client, at }, write) = (promise, self.written.iter().find(breaks)?);
+            let (Promise { value, client, at, .. }, write) = (promise, self.written.iter().find(breaks)?);
             Some(format!(
                 "client {client} was promised {value} at {at:?}, and {} was written by {:?}",
                 write.value, write.at

@@ -213,7 +213,11 @@ impl<'a> Run<'a> {
         match attribute {
             Attribute::Version if version == 0 => volume.create(file.oid).await?,
             Attribute::Version => volume.set_version(file.oid, value).await?,
-            Attribute::Size => volume.write(file.oid, &View::Newest, value - 1, &mut [1]).await?,
+            Attribute::Size => {
+                // As dfuse does, before it sends a write.
+                history.borrow_mut().withdraw_promises(client, self.now());
+                volume.write(file.oid, &View::Newest, value - 1, &mut [1]).await?;
+            }
         }
         history.borrow_mut().acknowledge(client, self.now());
         Ok(())

@@ -1,6 +1,7 @@
 //! Promises of a mount that caches under leases: no other client changes what is promised for [`TIME`], so a kernel may cache it.
 //!
-//! Nothing is sent. What isn't in the cache is not promised.
+//! Nothing is sent. What isn't in the cache is not promised. The promise of a file's size and times ends when this mount begins to change
+//! its contents.
 
 use super::attr::{self, Stat};
 use crate::layout::entry::{INODE_BYTES, Inode, SHARED_INODE};

@@ -1,7 +1,8 @@
 //! What the kernel is told of an inode, and for how long it may rely on that.
 //!
 //! Under leases, that is a moment for which the mount has a promise ([`daos_dfs::ops::promise`]), and otherwise no time at all. So nothing
-//! has to be taken back from the kernel at a recall, which could wait for requests that in turn wait for another mount.
+//! has to be taken back from the kernel at a recall, which could wait for requests that in turn wait for another mount. Only the mount's
+//! own change of a file ends a promise early.
 //!
 //! The kernel asks for attributes before it reads from its pages. Stale ones are dropped then, and when a lock is taken
 //! ([`crate::file::pages`]). That waits for the file's reads and writes, so it runs only where [`crate::base::threads`] lets a request wait.
@@ -35,13 +36,15 @@ pub fn attributes(
 ) -> (FileAttr, Duration) {
     let began = Instant::now();
     let mut timeout = inode.attribute_timeout();
+    let is_file = matches!(inode.node.kind, NodeKind::File(_));
+    let is_changing = is_file && inode.volume.is_leased() && !timeout.is_zero() && !inode.known().promised.offer();
     let is_promised = !timeout.is_zero() && is_promised(inode, &stat);
     // The kernel checks a directory's permissions at each use. Only its times may be behind then.
     let has_permissions = || inode.is_directory() && promise::permissions(&inode.volume.dfs, &inode.node, &stat);
-    if inode.volume.is_leased() && !is_promised && !timeout.is_zero() && !has_permissions() {
+    if is_changing || (inode.volume.is_leased() && !is_promised && !timeout.is_zero() && !has_permissions()) {
         timeout = Duration::ZERO;
     }
-    if matches!(inode.node.kind, NodeKind::File(_)) {
+    if is_file {
         let mut answer = revalidate_pages(kernel, inode, &stat, is_promised, asked, occasion);
         // Its bytes count towards the kernel's size before the kernel has added them, and may so have hidden another client's. The
         // size by now has both. A further append begins only when the kernel has added them.
@@ -71,6 +74,25 @@ pub fn attributes(
         told.perm = 0o777;
     }
     (told, timeout)
+}
+
+/// Begins a change of a file's contents by this mount ([`crate::file::promised`]). It never waits.
+pub fn begin_change(kernel: &Kernel, inode: &Inode) {
+    let mut known = inode.known();
+    if known.promised.begin_change() {
+        known.pages.overtake();
+        drop(known);
+        kernel.drop_attributes(inode);
+        inode.known().promised.withdrawn();
+    }
+}
+
+/// Runs such a change from its start to its end.
+pub fn change<T>(kernel: &Kernel, inode: &Inode, work: impl FnOnce() -> T) -> T {
+    begin_change(kernel, inode);
+    let result = work();
+    inode.known().promised.end_change();
+    result
 }
 
 fn is_promised(inode: &Inode, stat: &Stat) -> bool {

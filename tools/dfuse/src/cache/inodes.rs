@@ -16,6 +16,7 @@ use crate::file::lease::Leases;
 use crate::file::page_writes::PageWrites;
 use crate::file::pages::Pages;
 use crate::file::pending::Pending;
+use crate::file::promised::Promised;
 use crate::file::truncation::Truncations;
 use daos_api::Generation;
 use daos_common::{Epoch, ObjectId};
@@ -74,6 +75,8 @@ pub struct Known {
     pub cached_since: Instant,
     /// What those are known to be.
     pub pages: Pages<Generation>,
+    /// Whether the kernel may cache a file's attributes under a promise.
+    pub promised: Promised,
     /// The kernel has asked for its ACL, and may have that cached.
     pub has_told_acl: bool,
     /// The last answer to that, of a file.
@@ -419,6 +422,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
     let known = Known {
         cached_since: Instant::now(),
         pages: Pages::new(&stat),
+        promised: Promised::default(),
         has_told_acl: false,
         last_acl: None,
         stat,

@@ -9,6 +9,7 @@ pub mod lock_holders;
 pub mod page_writes;
 pub mod pages;
 pub mod pending;
+pub mod promised;
 pub mod short_reads;
 pub mod truncation;
 pub mod zeroed_tails;

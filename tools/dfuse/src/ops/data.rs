@@ -6,6 +6,7 @@
 use crate::base::queues::{self, Lane, Transfers};
 use crate::base::reply::answered;
 use crate::base::sync::locked;
+use crate::cache::coherence;
 use crate::cache::handles::Handle;
 use crate::cache::inodes::Inode;
 use crate::cache::kernel::{Kernel, in_thread, in_thread_or_here};
@@ -87,7 +88,8 @@ impl Io {
         }
     }
 
-    fn begin_write(&mut self) {
+    fn begin_write(&mut self, kernel: &Kernel) {
+        coherence::begin_change(kernel, &self.handle.inode);
         let pages = &mut self.handle.inode.known().pages;
         pages.begin_write(self.path);
         self.size_before = pages.size_max();
@@ -139,6 +141,7 @@ impl Io {
         let _extension = is_new(end).then(|| inode.extensions.begin(self.thread, self.offset..end, start));
         let mut known = inode.known();
         known.pages.end_write();
+        known.promised.end_change();
         known.pages.short_reads.note_update(self.thread);
         if written.is_ok() {
             known.pages.extend(end);
@@ -221,7 +224,7 @@ impl Data {
             Action::Acknowledge => None,
         };
         let _io = inode.leases.begin_kernel_io(request.handle.role());
-        request.begin_write();
+        request.begin_write(&self.kernel);
         let written = appended.map_or(Ok(()), |data| self.append(&request.handle, data, flags));
         let written = written.and_then(|()| request.check_locks(&self.desk));
         if written.is_err() {
@@ -247,7 +250,7 @@ impl Data {
     pub fn write(self: &Arc<Self>, mut request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
         let inode = request.handle.inode.clone();
         let _io = inode.leases.begin_kernel_io(request.handle.role());
-        request.begin_write();
+        request.begin_write(&self.kernel);
         let gathered = self.write_back.gather(&request.handle, Position::At(request.offset), data, may_wait(flags));
         if gathered != Ok(false) {
             return self.end_write(request, gathered.map(drop), data.len(), reply);

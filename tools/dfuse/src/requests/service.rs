@@ -717,7 +717,9 @@ impl Filesystem for Service {
             inode.volume.commit_deferred();
             // A lock may have been lost meanwhile.
             answered!(reply, own.handle_for_io(caller, handle));
-            let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode.bits(), offset, length);
+            let allocated = coherence::change(&own.tree.kernel, &inode, || {
+                size::allocate(&inode.volume.dfs, &inode.node, mode.bits(), offset, length)
+            });
             inode.note_content_change();
             inode.known().pages.outdate();
             inode.known().pages.short_reads.forget_versions();

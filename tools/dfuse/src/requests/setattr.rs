@@ -3,6 +3,7 @@
 use crate::base::convert::stored_time;
 use crate::base::outage::Wait;
 use crate::base::reply::answered;
+use crate::cache::coherence;
 use crate::container::rights::Use;
 use crate::file::pages::Occasion;
 use crate::ops::files::{self, without_privileges};
@@ -66,7 +67,11 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     let change = Change { mode, mtime, size, uid, gid, touch: size.is_none() };
     let deferred = own.deferring().change(&inode, change);
     answered!(reply, inode.pending.check_created());
-    let stat = match deferred.map_or_else(|| files::change(&inode, change), Ok) {
+    let store = || match size {
+        Some(_) => coherence::change(&own.tree.kernel, &inode, || files::change(&inode, change)),
+        None => files::change(&inode, change),
+    };
+    let stat = match deferred.map_or_else(store, Ok) {
         changed if size.is_some() => answered!(reply, changed),
         // It had its name during this call, so the change counts as made just before its removal.
         Err(errno::Errno(libc::ESTALE)) if is_retry => files::changed_in_memory(&inode, change),
