@@ -12,7 +12,9 @@ use daos_api::{ArrayStat, Generation, Promised};
 use daos_common::ObjectId;
 use std::time::Duration;
 
-/// Half of the time for which libdaos keeps a promise. The rest is for the kernel's tick, and for the way there.
+/// The time for which libdaos keeps a promise.
+pub const KEPT_TIME: Duration = Duration::from_millis(40);
+/// Half of that. The rest is for the kernel's tick, and for the way there.
 pub const TIME: Duration = Duration::from_millis(20);
 
 /// Whether a name leads to an object, or to nothing.

@@ -37,8 +37,9 @@ pub fn attributes(
     let began = Instant::now();
     let mut timeout = inode.attribute_timeout();
     let is_file = matches!(inode.node.kind, NodeKind::File(_));
-    let is_changing = is_file && inode.volume.is_leased() && !timeout.is_zero() && !inode.known().promised.offer();
+    let changes = inode.known().promised.changes_ended();
     let is_promised = !timeout.is_zero() && is_promised(inode, &stat);
+    let is_changing = is_file && is_promised && !inode.known().promised.offer(changes, Instant::now());
     // The kernel checks a directory's permissions at each use. Only its times may be behind then.
     let has_permissions = || inode.is_directory() && promise::permissions(&inode.volume.dfs, &inode.node, &stat);
     if is_changing || (inode.volume.is_leased() && !is_promised && !timeout.is_zero() && !has_permissions()) {
@@ -79,7 +80,7 @@ pub fn attributes(
 /// Begins a change of a file's contents by this mount ([`crate::file::promised`]). It never waits.
 pub fn begin_change(kernel: &Kernel, inode: &Inode) {
     let mut known = inode.known();
-    if known.promised.begin_change() {
+    if known.promised.begin_change(Instant::now()) {
         known.pages.overtake();
         drop(known);
         kernel.drop_attributes(inode);
