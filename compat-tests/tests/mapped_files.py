@@ -87,8 +87,29 @@ def a_page_is_the_first_write_to_its_group():
         assert os.lseek(here, 0, os.SEEK_END) == chunk * MIB + 1, chunk
 
 
+def direct_reads_fill_a_mapping():
+    """The reply to such a read locks the pages, whose other users wait until they are written back."""
+    here, there = open_both("filled")
+    os.ftruncate(here, MIB // 4)
+    pages = mmap.mmap(here, 0)
+    Path("here/source").write_bytes(b"s" * len(pages))
+    source = os.open("here/source", os.O_RDONLY | os.O_DIRECT)
+    end = time.monotonic() + 2
+
+    def repeat(step):
+        while time.monotonic() < end:
+            step()
+
+    steps = [lambda: os.fsync(here), lambda: os.fstat(here), lambda: os.pwrite(there, b"s", 0)]
+    with ThreadPoolExecutor(7) as threads:
+        list(threads.map(repeat, steps + [lambda: os.preadv(source, [pages], 0)] * 4))
+    assert os.preadv(source, [pages], 0) == len(pages)
+    assert pages[:] == b"s" * len(pages)
+
+
 a_lock_brings_the_size()
 a_short_append_stores_what_it_says()
 a_file_is_appended_to_itself()
 a_truncation_passes_waiting_requests()
 a_page_is_the_first_write_to_its_group()
+direct_reads_fill_a_mapping()

@@ -29,8 +29,24 @@ impl LazyQueue {
 /// Decides where reads and writes wait. Waiting on the serving thread is quicker and saves a copy, so some of them may.
 pub struct Transfers {
     pub threads: Arc<Threads>,
-    queues: Vec<LazyQueue>,
+    queues: Queues,
+    direct_reads: Queues,
+}
+
+/// Queues that are used in turn.
+struct Queues {
+    all: Vec<LazyQueue>,
     next: AtomicUsize,
+}
+
+impl Queues {
+    fn new(count: usize) -> Queues {
+        Queues { all: (0..count).map(|_| LazyQueue::default()).collect(), next: AtomicUsize::new(0) }
+    }
+
+    fn next(&self) -> Option<Queue> {
+        self.all[self.next.fetch_add(1, Ordering::Relaxed) % self.all.len()].get().ok()
+    }
 }
 
 /// Where a read or write waits.
@@ -42,23 +58,33 @@ pub enum Lane<'a> {
 }
 
 impl Transfers {
-    /// With so many queues.
+    /// With so many queues for direct reads, and as many for the rest.
     pub fn new(threads: Arc<Threads>, queues: usize) -> Transfers {
-        let queues = (0..queues).map(|_| LazyQueue::default()).collect();
-        Transfers { threads, queues, next: AtomicUsize::new(0) }
+        Transfers { threads, queues: Queues::new(queues), direct_reads: Queues::new(queues) }
     }
 
-    /// Where the next one waits. Without a queue, that is the calling thread.
+    /// Where the next write or buffered read waits.
     pub fn lane(&self) -> Lane<'_> {
+        self.lane_in(&self.queues)
+    }
+
+    /// Where the next direct read waits. Its reply can block: the kernel locks the pages of the program's buffer to mark them dirty, and
+    /// those may be pages of a mapped file that are being written back. So no other I/O may depend on the thread that sends it.
+    pub fn direct_read_lane(&self) -> Lane<'_> {
+        self.lane_in(&self.direct_reads)
+    }
+
+    /// Without a queue, it is the calling thread.
+    fn lane_in(&self, queues: &Queues) -> Lane<'_> {
         if let Some(blocked) = self.threads.block_for_transfer() {
             return Lane::Here(Some(blocked));
         }
-        self.queue().map_or(Lane::Here(None), Lane::Queued)
+        queues.next().map_or(Lane::Here(None), Lane::Queued)
     }
 
-    /// The next queue in turn, if it can be opened.
+    /// A queue for readahead, if it can be opened.
     pub fn queue(&self) -> Option<Queue> {
-        self.queues[self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len()].get().ok()
+        self.queues.next()
     }
 }
 

@@ -51,7 +51,7 @@ pub struct Options {
     /// Threads that serve requests [default: one for each core, from 4 to 16]
     #[arg(short = 't', long, value_name = "COUNT")]
     thread_count: Option<usize>,
-    /// Event queues, each with a thread, that complete reads and writes when many are under way [default: one for 4 threads]
+    /// Event queues, each with a thread, that complete reads and writes when many are under way; direct reads get as many again [default: one for 4 threads]
     #[arg(short = 'e', long, value_name = "COUNT")]
     eq_count: Option<usize>,
     /// Stay in the foreground

@@ -187,7 +187,8 @@ impl Data {
 
     fn fetch(&self, request: Io, size: usize, reply: ReplyData) {
         let inode = request.handle.inode.clone();
-        let _blocked = match self.transfers.lane() {
+        let lane = if request.path == Path::Direct { self.transfers.direct_read_lane() } else { self.transfers.lane() };
+        let _blocked = match lane {
             Lane::Here(blocked) => blocked,
             Lane::Queued(queue) => {
                 let desk = self.desk.clone();

@@ -3,6 +3,7 @@
 use crate::base::outage::Wait;
 use crate::base::reply::answered;
 use crate::base::sync::locked;
+use crate::base::threads::Threads;
 use crate::cache::coherence;
 use crate::cache::handles::Handle;
 use crate::cache::kernel::in_thread;
@@ -73,8 +74,8 @@ pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
     let blocked =
         (io.handle.inode.pending.is_used() || io.handle.inode.size_if_new().is_some()).then(|| own.threads.block());
     if let Some(None) = blocked {
-        let answers = own.clone();
-        return own.threads.for_pages().hand_over(move || answers.data.read(io, size as usize, reply));
+        let (answers, spare) = (own.clone(), spare_threads(own, io.path));
+        return spare.hand_over(move || answers.data.read(io, size as usize, reply));
     }
     own.data.read(io, size as usize, reply);
 }
@@ -126,11 +127,15 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
     let blocked = may_block.then(|| own.threads.block());
     if let Some(None) = blocked {
         let (answers, data) = (own.clone(), data.to_vec());
-        let work = move || write(&answers, &data);
-        return match path {
-            Path::Buffered => own.threads.for_pages().hand_over(work),
-            Path::Direct => own.threads.hand_over(work),
-        };
+        return spare_threads(own, path).hand_over(move || write(&answers, &data));
     }
     write(own, data);
+}
+
+/// Direct I/O may wait for pages, so it stays off the threads that serve those.
+fn spare_threads(own: &Answers, path: Path) -> &Arc<Threads> {
+    match path {
+        Path::Buffered => own.threads.for_pages(),
+        Path::Direct => &own.threads,
+    }
 }
