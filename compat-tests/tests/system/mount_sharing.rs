@@ -229,6 +229,17 @@ fn mapped_files() {
     succeeds(&system, &format!("python3 '{}'", tree().join("compat-tests/tests/mapped_files.py").display()));
 }
 
+/// Aim: the checks of `tests/own_resizes.py`, in which a mount's truncations and allocations hide no write of another.
+#[test]
+fn own_resizes() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "2"]);
+    let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    succeeds(&system, &format!("python3 '{}'", tree().join("compat-tests/tests/own_resizes.py").display()));
+}
+
 /// Aim: a read beside this mount's truncation gets the old bytes or none.
 #[test]
 fn reads_beside_a_truncation() {

@@ -13,7 +13,7 @@ use crate::base::sync::locked;
 use crate::base::system_call::may_map;
 use crate::cache::inodes::Inode;
 use crate::cache::kernel::Kernel;
-use crate::file::pages::{Answer, LastChange, Mark, Occasion, Seen, Step, Version};
+use crate::file::pages::{Answer, LastChange, Mark, Occasion, Path, Seen, Step, Version};
 use daos_api::Generation;
 use daos_common::hlc;
 use daos_dfs::layout::entry::Time;
@@ -53,8 +53,9 @@ pub fn attributes(
             refresh(kernel, inode);
             answer = inode.known().pages.overtake();
         }
-        if matches!(occasion, Occasion::Read | Occasion::Look) && inode.known().opens > 0 {
-            inode.extensions.wait(Wait::current().thread());
+        if matches!(occasion, Occasion::Read | Occasion::Look) {
+            let (is_open, thread) = (inode.known().opens > 0, Wait::current().thread());
+            if is_open { inode.extensions.wait(thread) } else { inode.extensions.wait_for_resize(thread) }
         }
         // The promise has been running while that waited.
         timeout = if answer == Answer::Cached { timeout.saturating_sub(began.elapsed()) } else { Duration::ZERO };
@@ -78,21 +79,23 @@ pub fn attributes(
 }
 
 /// Begins a change of a file's contents by this mount ([`crate::file::promised`]). It never waits.
-pub fn begin_change(kernel: &Kernel, inode: &Inode) {
+pub fn begin_change(kernel: &Kernel, inode: &Inode, path: Path) {
     let mut known = inode.known();
+    known.pages.begin_write(path);
     if known.promised.begin_change(Instant::now()) {
-        known.pages.overtake();
         drop(known);
         kernel.drop_attributes(inode);
         inode.known().promised.withdrawn();
     }
 }
 
-/// Runs such a change from its start to its end.
-pub fn change<T>(kernel: &Kernel, inode: &Inode, work: impl FnOnce() -> T) -> T {
-    begin_change(kernel, inode);
+/// Runs a truncation or an allocation. Like a write, it makes the kernel discard other answers.
+pub fn resize<T>(kernel: &Kernel, inode: &Inode, work: impl FnOnce() -> T) -> T {
+    begin_change(kernel, inode, Path::Direct);
     let result = work();
-    inode.known().promised.end_change();
+    let mut known = inode.known();
+    known.pages.end_write();
+    known.promised.end_change();
     result
 }
 
@@ -169,6 +172,7 @@ fn drop_all(kernel: &Kernel, inode: &Inode) {
 
 /// Has the thread that has got a lock see all that was written before, also in mappings.
 pub fn after_lock(kernel: &Kernel, inode: &Inode, thread: u32) {
+    inode.extensions.wait_for_resize(thread);
     inode.known().pages.short_reads.forget_versions();
     let pages = inode.known().pages.clone();
     let is_leased = inode.volume.is_leased();

@@ -2,6 +2,9 @@
 //!
 //! The kernel does so only at the end of the writer's call, and nothing else may raise the size by then ([`crate::file::pages`]). Whoever is told
 //! the size waits for that: it may map the new bytes, or read what another client has written before them.
+//!
+//! A truncation or an allocation counts as such a write from its start. Until it returns, the kernel discards all other attributes, and
+//! some versions show the program their old size instead. After a truncation it sets the size of that answer, even if it had a newer one.
 
 use crate::base::convert::TRANSFER_MAX;
 use crate::base::signals;
@@ -31,6 +34,7 @@ pub enum Start {
 #[derive(Default)]
 pub struct Extensions(Mutex<Option<Arc<Write>>>);
 
+#[derive(Default)]
 struct Write {
     thread: u32,
     /// Its system call, if further requests of that are waited for.
@@ -39,6 +43,8 @@ struct Write {
     call_end: u64,
     /// It ends the call of the one before.
     is_rest: bool,
+    /// It is a truncation or an allocation.
+    is_resize: bool,
     answered: OnceLock<Instant>,
     further: Mutex<FurtherRequests>,
 }
@@ -88,10 +94,24 @@ impl Extensions {
         let may_be_split = !is_rest && (is_whole || (!begins_page && bytes.end.is_multiple_of(PAGE_BYTES)));
         let call_end = bytes.start.saturating_add(may_be_split.then(|| call_bytes(thread)).flatten().unwrap_or(0));
         let call = (bytes.end < call_end).then(|| line_of(thread)).flatten();
-        let write =
-            Arc::new(Write { thread, call, call_end, is_rest, answered: OnceLock::new(), further: Mutex::default() });
+        Some(self.replace(Write { thread, call, call_end, is_rest, ..Write::default() }))
+    }
+
+    /// Notes a truncation or an allocation that has just come.
+    pub fn begin_resize(&self, thread: u32) -> Extension {
+        self.replace(Write { thread, is_resize: true, ..Write::default() })
+    }
+
+    fn replace(&self, write: Write) -> Extension {
+        let write = Arc::new(write);
         *locked(&self.0) = Some(write.clone());
-        Some(Extension(write))
+        Extension(write)
+    }
+
+    /// As [`Extensions::wait`], if the last one is a truncation or an allocation. Attributes that are read afterwards are either newer
+    /// than its size, or older than that of the next.
+    pub fn wait_for_resize(&self, caller: u32) {
+        self.wait_if(caller, |write| write.is_resize);
     }
 
     /// Has a thread wait until the kernel has the size of the last one.

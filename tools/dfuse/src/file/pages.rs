@@ -4,7 +4,8 @@
 //!
 //! The rules follow from how Linux treats attributes in an answer:
 //!
-//! - It takes them only if no write, notification or other answer has *overtaken* them. The program sees them in any case.
+//! - It takes them only if no write, notification or other answer has *overtaken* them. The program sees them in any case, though
+//!   some versions show it their own size then.
 //! - If it takes another size or mtime, it drops all pages, but only after it has set the size. Until then, readers get the zeros
 //!   behind the old end.
 //!

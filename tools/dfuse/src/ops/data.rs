@@ -89,10 +89,8 @@ impl Io {
     }
 
     fn begin_write(&mut self, kernel: &Kernel) {
-        coherence::begin_change(kernel, &self.handle.inode);
-        let pages = &mut self.handle.inode.known().pages;
-        pages.begin_write(self.path);
-        self.size_before = pages.size_max();
+        self.size_before = self.handle.inode.known().pages.size_max();
+        coherence::begin_change(kernel, &self.handle.inode, self.path);
     }
 
     /// That no lock was lost while it was under way.

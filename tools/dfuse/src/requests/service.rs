@@ -138,6 +138,7 @@ impl Filesystem for Service {
             if !inode.is_container_root() {
                 answered!(reply, own.admit(caller, number, Use::Read));
             }
+            inode.extensions.wait_for_resize(caller.thread);
             let asked = inode.known().pages.mark();
             if inode.known().created_by.take() == Some(caller.thread) || inode.size_if_new() == Some(0) {
                 return own.reply_attributes(&inode, inode.stat(), asked, Occasion::Look, Duration::ZERO, reply);
@@ -709,6 +710,7 @@ impl Filesystem for Service {
     ) {
         self.serve(request, move |own, caller| {
             let inode = answered!(reply, own.handle_for_io(caller, handle)).inode.clone();
+            let _extension = inode.extensions.begin_resize(caller.thread);
             // The kernel leaves this to us, and doesn't say who may keep the bits.
             if caller.uid != Some(0) && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
                 own.tree.kernel.drop_attributes(&inode);
@@ -717,7 +719,7 @@ impl Filesystem for Service {
             inode.volume.commit_deferred();
             // A lock may have been lost meanwhile.
             answered!(reply, own.handle_for_io(caller, handle));
-            let allocated = coherence::change(&own.tree.kernel, &inode, || {
+            let allocated = coherence::resize(&own.tree.kernel, &inode, || {
                 size::allocate(&inode.volume.dfs, &inode.node, mode.bits(), offset, length)
             });
             inode.note_content_change();
@@ -748,7 +750,9 @@ impl Filesystem for Service {
         self.serve(request, move |own, caller| {
             let inode = &answered!(reply, own.handle_for_io(caller, source)).inode.clone();
             own.write_back.flush(inode);
+            inode.extensions.wait_for_resize(caller.thread);
             coherence::refresh(&own.tree.kernel, inode);
+            inode.extensions.wait_for_resize(caller.thread);
             // The kernel then copies through its pages. After ENOSYS it would no longer ask.
             reply.error(Errno::EOPNOTSUPP);
         });

@@ -30,6 +30,7 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     let Wanted { mode, uid, gid, size, atime, mtime, handle, drop_privileges } = wanted;
     answered!(reply, own.admit(caller, number, Use::Write));
     let inode = answered!(reply, own.tree.inode_to_change(number.0));
+    let _extension = size.map(|_| inode.extensions.begin_resize(caller.thread));
     if size.is_some() {
         // Before the locks are checked, since it may take long.
         inode.volume.commit_deferred();
@@ -68,7 +69,7 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     let deferred = own.deferring().change(&inode, change);
     answered!(reply, inode.pending.check_created());
     let store = || match size {
-        Some(_) => coherence::change(&own.tree.kernel, &inode, || files::change(&inode, change)),
+        Some(_) => coherence::resize(&own.tree.kernel, &inode, || files::change(&inode, change)),
         None => files::change(&inode, change),
     };
     let stat = match deferred.map_or_else(store, Ok) {
