@@ -57,11 +57,16 @@ pub fn attributes(
             let (is_open, thread) = (inode.known().opens > 0, Wait::current().thread());
             if is_open { inode.extensions.wait(thread) } else { inode.extensions.wait_for_resize(thread) }
         }
+        // A write or a resize has begun since, so the kernel won't drop the stale pages by itself.
+        if matches!(answer, Answer::WithOtherMtime(_)) && !inode.known().pages.is_undisturbed(asked) {
+            refresh(kernel, inode);
+            answer = inode.known().pages.overtake();
+        }
         // The promise has been running while that waited.
         timeout = if answer == Answer::Cached { timeout.saturating_sub(began.elapsed()) } else { Duration::ZERO };
         inode.note_attribute_update();
         match answer {
-            Answer::WithMtime(mtime) => stat.mtime = mtime,
+            Answer::WithMtime(mtime) | Answer::WithOtherMtime(mtime) => stat.mtime = mtime,
             Answer::Overtaken => kernel.drop_attributes(inode),
             Answer::Cached | Answer::Uncached => {}
         }

@@ -66,6 +66,8 @@ pub struct Mark {
     writes_ended: u64,
     appends_ended: u64,
     resizes: u64,
+    /// Writes, allocations and notifications that have raised the size.
+    extensions: u64,
 }
 
 /// A file as the engines have told it.
@@ -86,8 +88,10 @@ pub enum Answer {
     Cached,
     /// It has to ask again before it reads.
     Uncached,
-    /// The same, with this mtime, which no program sees: its own to keep the pages, or another to drop them.
+    /// The same, with the mtime that it has, so that it keeps the pages. No program sees that.
     WithMtime(Time),
+    /// The same with another mtime, so that it drops the pages if it takes the answer.
+    WithOtherMtime(Time),
     /// The answer is to be overtaken, so that the kernel keeps the pages.
     Overtaken,
 }
@@ -262,7 +266,7 @@ impl<G: Copy + Eq> Pages<G> {
     }
 
     /// Whether nothing that is known here has overtaken an answer to a request from then.
-    fn is_undisturbed(&self, asked: Mark) -> bool {
+    pub fn is_undisturbed(&self, asked: Mark) -> bool {
         self.now == asked && self.writes_begun == asked.writes_ended
     }
 
@@ -276,13 +280,17 @@ impl<G: Copy + Eq> Pages<G> {
     fn leave_to_kernel(&mut self, seen: Seen<'_, G>, occasion: Occasion) -> Answer {
         let other_mtime = Time { nanos: self.mtime.nanos ^ 1, ..self.mtime };
         self.offer(seen, occasion);
-        if occasion == Occasion::Read { Answer::WithMtime(other_mtime) } else { Answer::Uncached }
+        if occasion == Occasion::Read { Answer::WithOtherMtime(other_mtime) } else { Answer::Uncached }
     }
 
     /// Notes attributes that the kernel takes unless they are overtaken.
     fn offer(&mut self, Seen { stat, asked, .. }: Seen<'_, G>, occasion: Occasion) -> Answer {
         let is_taken = occasion != Occasion::Entry && self.is_undisturbed(asked);
-        self.size_min = if is_taken { stat.size } else { self.size_min.min(stat.size) };
+        // These set the size after the answer, or make the kernel discard it.
+        let is_superseded = (self.now.resizes, self.now.extensions) != (asked.resizes, asked.extensions);
+        if !is_superseded {
+            self.size_min = if is_taken { stat.size } else { self.size_min.min(stat.size) };
+        }
         self.size_max = if is_taken { stat.size } else { self.size_max.max(stat.size) };
         self.mtime = stat.mtime;
         if self.permissions != Some(Permissions::of(stat)) {
@@ -390,6 +398,7 @@ impl<G: Copy + Eq> Pages<G> {
 
     /// Notes that the kernel raises the size to at least this.
     pub fn extend(&mut self, end: u64) {
+        self.now.extensions += u64::from(end > self.size_max);
         self.size_min = self.size_min.max(end);
         self.size_max = self.size_max.max(end);
     }
@@ -481,6 +490,17 @@ mod tests {
         pages.begin_write(Path::Buffered);
         assert_eq!(step(&mut pages, &grown, None, Occasion::Look), Step::Answer(Answer::Uncached));
         assert_eq!(step(&mut pages, &grown, None, Occasion::Lock), Step::Drop);
+    }
+
+    /// Aim: a size from before this mount's extension leaves no doubt, so the next drop isn't left to an answer that may be discarded.
+    #[test]
+    fn a_superseded_size_is_ignored() {
+        let mut pages = filled();
+        let version = Version { generation: Some(1), epoch: None };
+        let before = Seen { stat: &stat(100, 1), version, is_promised: false, asked: pages.mark() };
+        pages.extend(200);
+        assert_eq!(pages.step(before, Occasion::Read), Step::Answer(Answer::Cached));
+        assert_eq!(step(&mut pages, &stat(200, 2), None, Occasion::Read), Step::Drop);
     }
 
     /// Aim: nothing is left to an answer that a write of this mount may overtake.
