@@ -5,10 +5,10 @@ use crate::harness::{Stopped, System};
 use crate::snap_directory::succeeds;
 use daos_launcher::{Cluster, Signal, signal};
 use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
 use std::thread;
@@ -143,6 +143,36 @@ fn waits_can_be_ended() {
     }
     system.said("dmg", &["system", "start"]);
     fs::create_dir(waiting.path("afterwards")).expect("the mount works");
+}
+
+/// Aim: a program can be killed while it waits for another's truncation, which waits for an engine.
+#[test]
+fn a_wait_for_a_truncation_can_be_ended() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &[]);
+    let [mut truncating, mut asking] = ["os.ftruncate(file, 7)", "os.fstat(file)"].map(|call| {
+        let script =
+            format!("import os, sys; file = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT); print(); input(); {call}");
+        let mut python = system.command("python3");
+        python.args(["-uc", &script]).arg(mount.path("file")).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut program = python.spawn().expect("python runs");
+        program.stdout.as_mut().expect("piped").read_exact(&mut [0]).expect("it has the file open");
+        program
+    });
+    let hung = Stopped::new(system.engines()[0]);
+    for program in [&mut truncating, &mut asking] {
+        writeln!(program.stdin.as_mut().expect("piped")).expect("python listens");
+        thread::sleep(LEASE_END);
+        assert_eq!(program.try_wait().expect("its state"), None, "a program hasn't waited");
+    }
+    asking.kill().expect("a signal");
+    wait_until("its end", || asking.try_wait().expect("its state").is_some());
+    drop(hung);
+    assert!(truncating.wait().expect("its end").success());
+    assert_eq!(fs::metadata(mount.path("file")).expect("a stat").len(), 7);
 }
 
 /// Aim: an evicted mount comes back only while the ACL admits it, and never after a rollback or a check. Its log says why.

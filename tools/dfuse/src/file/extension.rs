@@ -11,7 +11,7 @@ use crate::base::signals;
 use crate::base::sync::locked;
 use crate::base::system_call::{WriteCall, line_of};
 use crate::base::wake::{POLL_TIME, Progress, Wake};
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -123,7 +123,14 @@ impl Extensions {
     fn wait_if(&self, caller: u32, is_wanted: impl Fn(&Write) -> bool) {
         let Some(write) = locked(&self.0).clone().filter(|it| it.thread != caller && is_wanted(it)) else { return };
         let is_it = |last: &Arc<Write>| Arc::ptr_eq(last, &write);
-        let answered = write.answered.wait();
+        let began = Instant::now();
+        let answered = loop {
+            match write.answered.get() {
+                Some(answered) => break answered,
+                None if pause(caller, began).is_break() => return,
+                None => {}
+            }
+        };
         let watch = if write.call.is_some() { Wake::within_call } else { Wake::new };
         let mut wake = watch(write.thread, *answered);
         while !write.has_timed_out() && locked(&self.0).as_ref().is_some_and(is_it) {
@@ -137,11 +144,9 @@ impl Extensions {
             if is_over {
                 break;
             }
-            let is_slow = answered.elapsed() >= TIMEOUT;
-            if is_slow && signals::is_killed(caller) {
+            if pause(caller, *answered).is_break() {
                 return;
             }
-            std::thread::sleep(if is_slow { SLOW_POLL_TIME } else { POLL_TIME });
         }
         locked(&self.0).take_if(|last| is_it(last));
     }
@@ -159,6 +164,16 @@ impl Drop for FurtherRequest {
         further.unanswered -= 1;
         further.last_answer = Some(Instant::now());
     }
+}
+
+/// Sleeps between two looks, unless the wait has become long and its caller was killed.
+fn pause(caller: u32, since: Instant) -> ControlFlow<()> {
+    let is_slow = since.elapsed() >= TIMEOUT;
+    if is_slow && signals::is_killed(caller) {
+        return ControlFlow::Break(());
+    }
+    std::thread::sleep(if is_slow { SLOW_POLL_TIME } else { POLL_TIME });
+    ControlFlow::Continue(())
 }
 
 /// How much a thread's call writes at most; `None` if it is not seen in a write.

@@ -70,6 +70,13 @@ pub struct Mark {
     extensions: u64,
 }
 
+impl Mark {
+    /// For a request that came at `arrival`, and has waited until this. The writes in between have overtaken it too.
+    pub fn since(self, arrival: Mark) -> Mark {
+        Mark { writes_ended: arrival.writes_ended, ..self }
+    }
+}
+
 /// A file as the engines have told it.
 #[derive(Clone, Copy)]
 pub struct Seen<'a, G> {

@@ -27,6 +27,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::ops::Range;
 use std::sync::Arc;
+use std::thread;
 use std::time::Instant;
 
 thread_local! {
@@ -189,14 +190,18 @@ impl Data {
         let _blocked = match lane {
             Lane::Here(blocked) => blocked,
             Lane::Queued(queue) => {
-                let desk = self.desk.clone();
+                let (desk, threads, starter) =
+                    (self.desk.clone(), self.transfers.threads.clone(), thread::current().id());
                 return queues::start(async move {
                     let _io = inode.leases.begin_kernel_io(request.handle.role());
-                    let data = answered!(
-                        reply,
-                        io::read_queued(&inode.volume.dfs, &inode.node, &queue, request.offset, size).await
-                    );
-                    request.end_read(&desk, &data, size, reply);
+                    let read = io::read_queued(&inode.volume.dfs, &inode.node, &queue, request.offset, size).await;
+                    // If it has ended at once, this is still the serving thread, which must not block in a direct read's reply.
+                    let must_move = request.path == Path::Direct && thread::current().id() == starter;
+                    let end = move || {
+                        let data = answered!(reply, read);
+                        request.end_read(&desk, &data, size, reply);
+                    };
+                    if must_move { threads.hand_over(end) } else { end() }
                 });
             }
         };

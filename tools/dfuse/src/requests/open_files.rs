@@ -41,6 +41,7 @@ pub fn open(own: &Answers, caller: Caller, number: INodeNo, flags: i32, drop_pri
         return reply.error(Errno::ETXTBSY);
     }
     let truncation = (flags & libc::O_TRUNC != 0).then(|| inode.truncations.begin(caller.thread));
+    let _extension = truncation.is_some().then(|| inode.extensions.begin_resize(caller.thread));
     if truncation.is_some() {
         own.write_back.flush(&inode);
         if drop_privileges && answered!(reply, files::drop_privileges(caller.thread, &inode)) {

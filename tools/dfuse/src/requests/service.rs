@@ -138,8 +138,9 @@ impl Filesystem for Service {
             if !inode.is_container_root() {
                 answered!(reply, own.admit(caller, number, Use::Read));
             }
+            let arrival = inode.known().pages.mark();
             inode.extensions.wait_for_resize(caller.thread);
-            let asked = inode.known().pages.mark();
+            let asked = inode.known().pages.mark().since(arrival);
             if inode.known().created_by.take() == Some(caller.thread) || inode.size_if_new() == Some(0) {
                 return own.reply_attributes(&inode, inode.stat(), asked, Occasion::Look, Duration::ZERO, reply);
             }
