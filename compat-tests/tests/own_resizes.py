@@ -1,5 +1,6 @@
 """The mount `here` changes a file's size while `there` writes to it. Both are in the working directory."""
 
+import ctypes
 import os
 import random
 import time
@@ -8,6 +9,7 @@ from itertools import count
 
 SECONDS = 2
 SIZE = 100_000
+PR_SET_PTRACER = 0x59616D61
 rng = random.Random(1)
 
 
@@ -57,7 +59,25 @@ def the_size_includes_an_extension(resize, thread):
         os.close(there)
 
 
+def reads_see_a_shorter_file(thread):
+    for number in rounds():
+        here, there = open_both(f"shortened-{number}")
+        os.write(here, b"h" * 8192)
+        assert os.pread(here, 1, 0) == b"h"
+        os.ftruncate(there, 6000)
+        os.pwrite(there, b"t", 0)
+        allocating = thread.submit(allocate, here, 4096)
+        time.sleep(rng.uniform(0, 0.002))
+        assert os.pread(here, 1, 0) == b"t"
+        allocating.result()
+        os.close(here)
+        os.close(there)
+
+
+# Yama lets an ordinary user's dfuse see this program's calls only with its consent.
+ctypes.CDLL(None).prctl(PR_SET_PTRACER, ctypes.c_long(-1), 0, 0, 0)
 with ThreadPoolExecutor(1) as other:
     for how in [os.ftruncate, allocate]:
         reads_see_an_overwrite(how, other)
         the_size_includes_an_extension(how, other)
+    reads_see_a_shorter_file(other)

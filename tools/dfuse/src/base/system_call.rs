@@ -54,6 +54,12 @@ pub fn is_creating_open(line: &str) -> bool {
     flags.and_then(parse_word).is_some_and(|flags| flags & libc::O_CREAT as u64 != 0)
 }
 
+/// Whether a thread is seen in a call of the `read` family.
+pub fn is_reading(thread: u32) -> bool {
+    let number = line_of(thread).and_then(|line| line.split(' ').next()?.parse().ok());
+    matches!(number, Some(libc::SYS_read | libc::SYS_pread64 | libc::SYS_readv | libc::SYS_preadv | libc::SYS_preadv2))
+}
+
 fn parse_word(word: &str) -> Option<u64> {
     u64::from_str_radix(word.strip_prefix("0x")?, 16).ok()
 }

@@ -10,7 +10,7 @@
 use crate::base::convert;
 use crate::base::outage::Wait;
 use crate::base::sync::locked;
-use crate::base::system_call::may_map;
+use crate::base::system_call::{is_reading, may_map};
 use crate::cache::inodes::Inode;
 use crate::cache::kernel::Kernel;
 use crate::file::pages::{Answer, LastChange, Mark, Occasion, Path, Seen, Step, Version};
@@ -25,6 +25,8 @@ use std::time::{Duration, Instant};
 
 /// More than the clocks of two engines can differ by, in seconds.
 const SKEW_S: u64 = 2;
+/// For this long after a write of this mount, another is expected.
+const WRITER_TIME: Duration = Duration::from_secs(1);
 
 /// Attributes as the kernel gets them, and their timeout. They were read after `asked`.
 pub fn attributes(
@@ -86,8 +88,10 @@ pub fn attributes(
 /// Begins a change of a file's contents by this mount ([`crate::file::promised`]). It never waits.
 pub fn begin_change(kernel: &Kernel, inode: &Inode, path: Path) {
     let mut known = inode.known();
+    let now = Instant::now();
+    known.written_at = Some(now);
     known.pages.begin_write(path);
-    if known.promised.begin_change(Instant::now()) {
+    if known.promised.begin_change(now) {
         drop(known);
         kernel.drop_attributes(inode);
         inode.known().promised.withdrawn();
@@ -141,7 +145,14 @@ fn revalidate_pages(
         // The next open looks at the pages.
         return known.pages.told(stat);
     }
+    let is_truncated_beside_writers =
+        known.pages.are_longer_than(stat.size) && known.written_at.is_some_and(|at| at.elapsed() < WRITER_TIME);
     drop(known);
+    // A write that begins before the reader wakes would make the kernel discard the answer, and keep the stale pages. Unlike a seek, a
+    // read finds the end by itself, so they are dropped by a notification. That makes the new size late, so it is done only beside writers.
+    if occasion == Occasion::Read && is_truncated_beside_writers && is_reading(Wait::current().thread()) {
+        inode.known().pages.overtake();
+    }
     let seen = Seen { stat, version: version(inode, stat), is_promised, asked };
     if occasion == Occasion::Change {
         let is_dropping = inode.dropping.try_lock().is_err();

@@ -113,6 +113,8 @@ pub struct Known {
     pub deferred_change: Option<DeferredChange>,
     /// Open handles.
     pub opens: usize,
+    /// When this mount last began to write, truncate or allocate it.
+    pub written_at: Option<Instant>,
 }
 
 /// The times that a directory shows until a change is committed.
@@ -442,6 +444,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         listed_by: None,
         deferred_change: None,
         opens: 0,
+        written_at: None,
     };
     Arc::new(Inode {
         number,

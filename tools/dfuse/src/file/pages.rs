@@ -194,6 +194,11 @@ impl<G: Copy + Eq> Pages<G> {
         offset < self.size_max
     }
 
+    /// Whether there may be any, and the kernel's size is certainly larger than this.
+    pub fn are_longer_than(&self, size: u64) -> bool {
+        self.is_filled && size < self.size_min
+    }
+
     /// Whether they were last found valid under a lease.
     pub fn has_generation(&self) -> bool {
         self.version.generation.is_some()
