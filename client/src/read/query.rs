@@ -16,11 +16,12 @@ use daos_common::head::FIRST_DKEY;
 use daos_common::ids::KeyOrder;
 use daos_common::reach::{REACH_DKEY, Reach};
 use daos_common::{Der, Error, Recx, Result};
-use daos_wire::object::{ObjQueryKeyReply, ObjQueryKeyRequest};
+use daos_wire::object::{ObjQueryKeyReply, ObjQueryKeyRequest, ObjQueryShardReply};
 use daos_wire::tx::ReadScope;
 use daos_wire::{Opcode, decode, encode};
 use futures_util::{StreamExt, TryStreamExt};
 use smallvec::SmallVec;
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
@@ -42,6 +43,8 @@ struct Ask<'a> {
     dkey: &'a [u8],
     akey: &'a [u8],
     count: bool,
+    /// Set when a shard says that it was cut.
+    is_cut: &'a Cell<bool>,
 }
 
 /// Drops the answers that groups of a file gave before a punch that another group has seen: half of a removed file would look like a
@@ -153,7 +156,7 @@ impl Object {
         count: bool,
     ) -> Result<ObjQueryKeyReply> {
         self.check_query(what)?;
-        let ask = Ask { what, dkey: &dkey, akey: &akey, count };
+        let ask = Ask { what, dkey: &dkey, akey: &akey, count, is_cut: &Cell::new(false) };
         if let Some(file) =
             if what & GET_DKEY != 0 || dkey.is_empty() { File::of(self) } else { File::for_dkey(self, &dkey) }
         {
@@ -179,7 +182,27 @@ impl Object {
         Err(Der::TX_BUSY.err(format!("object {}: others punch its last extent all the time", self.oid())))
     }
 
+    /// A transaction may remove an array's end in one group and store the new end in another. Answers from before and after it would
+    /// have neither, so the groups are then asked again, at the newest epoch that they have told.
     async fn query_stored(&self, context: &Rc<Context>, view: &View, ask: Ask<'_>) -> Result<ObjQueryKeyReply> {
+        let found = self.query_groups(context, view, ask).await?;
+        // With the reach of its home, only one group was asked.
+        if !ask.is_cut.take() || !matches!(view, View::Newest) || self.known_reach() == Reach::Home {
+            return Ok(found);
+        }
+        match Box::pin(self.query_groups(context, &View::At(found.max_epoch), ask)).await {
+            // That epoch is no longer kept, so the transaction is long past.
+            Err(error) if error.code() == Der::TX_RESTART => Box::pin(self.query_groups(context, view, ask)).await,
+            exact => exact.map(|ObjQueryKeyReply { dkey, recx, records, .. }| ObjQueryKeyReply {
+                dkey,
+                recx,
+                records,
+                ..found
+            }),
+        }
+    }
+
+    async fn query_groups(&self, context: &Rc<Context>, view: &View, ask: Ask<'_>) -> Result<ObjQueryKeyReply> {
         let Ask { what, dkey, .. } = ask;
         let (has_dkey, groups) = (what & GET_DKEY == 0 && !dkey.is_empty(), self.groups());
         if has_dkey || groups == 1 {
@@ -250,8 +273,10 @@ impl Object {
     /// As [`Object::query_key`].
     pub(crate) async fn ask_reach(&self, context: &Rc<Context>, view: &View) -> Result<Reach> {
         if self.known_reach() != Reach::All && self.groups() > 1 {
-            let (home, ask) =
-                (Route::Group(Reach::home(self.groups())), Ask { what: 0, dkey: &[], akey: &[], count: false });
+            let (home, ask) = (
+                Route::Group(Reach::home(self.groups())),
+                Ask { what: 0, dkey: &[], akey: &[], count: false, is_cut: &Cell::new(false) },
+            );
             self.note_reach(self.query_group(context, view, home, ask).await?.reach);
         }
         Ok(self.known_reach())
@@ -275,7 +300,7 @@ impl Object {
         view: &View,
         route: Route,
         whom: Whom,
-        Ask { what, dkey, akey, count }: Ask<'_>,
+        Ask { what, dkey, akey, count, is_cut }: Ask<'_>,
     ) -> Result<ObjQueryKeyReply> {
         let scope = match what & (GET_DKEY | GET_AKEY | GET_RECX) {
             GET_RECX => ReadScope::Akey { dkey: dkey.to_vec(), akey: akey.to_vec(), recxs: Vec::new() },
@@ -293,7 +318,10 @@ impl Object {
             whom.request(Opcode::ObjQueryKey, reading.flags | if is_column { flags::HERE } else { 0 }, reading.epoch);
         let encode =
             |header| encode(&ObjQueryKeyRequest { header, what, dkey: dkey.to_vec(), akey: akey.to_vec(), count });
-        decode(reading.end(self.call_shard(context, request, encode).await)?.message.body())
+        let reply: ObjQueryShardReply =
+            decode(reading.end(self.call_shard(context, request, encode).await)?.message.body())?;
+        is_cut.set(is_cut.get() || reply.is_cut);
+        Ok(reply.found)
     }
 
     fn check_query(&self, what: u64) -> Result<()> {

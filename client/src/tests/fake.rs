@@ -12,7 +12,7 @@ use daos_fabric::{Endpoint, Incoming, MemoryNetwork, Runtime};
 use daos_wire::mgmt::RankInfoReply;
 use daos_wire::object::{
     DataPath, FetchedIod, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjHeader, ObjListReply, ObjListRequest,
-    ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest,
+    ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjQueryShardReply, ObjUpdateReply, ObjUpdateRequest,
 };
 use daos_wire::pool::PoolMapReply;
 use daos_wire::tx::{
@@ -223,7 +223,7 @@ impl Fake {
             Opcode::ObjQueryKey => {
                 let query: ObjQueryKeyRequest = decode(body)?;
                 self.check(&query.header)?;
-                plain(encode(&self.largest(&query))?)
+                plain(encode(&ObjQueryShardReply { found: self.largest(&query), is_cut: false })?)
             }
             Opcode::TxEpoch => {
                 decode::<TxEpochRequest>(body)?;

@@ -145,7 +145,7 @@ opcodes! {
     ObjFetch = 61, "Context of the target: [`object::ObjFetchRequest`] → [`object::ObjFetchReply`].";
     ObjPunch = 62, "Context of the target: [`object::ObjPunchRequest`] → [`object::ObjUpdateReply`].";
     ObjList = 63, "Context of the target: [`object::ObjListRequest`] → [`object::ObjListReply`].";
-    ObjQueryKey = 64, "Context of the target: [`object::ObjQueryKeyRequest`] → [`object::ObjQueryKeyReply`].";
+    ObjQueryKey = 64, "Context of the target: [`object::ObjQueryKeyRequest`] → [`object::ObjQueryShardReply`].";
     ObjKeyAnchor = 65, "Context of the target: [`object::ObjKeyAnchorRequest`] → [`object::ObjKeyAnchorReply`].";
     ObjVerify = 66, "Context of the target: [`object::ObjVerifyRequest`] → [`object::ObjVerifyReply`].";
     RebuildScan = 67, "Target to target: [`rebuild::RebuildScanRequest`] → [`rebuild::RebuildScanReply`].";

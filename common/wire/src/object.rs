@@ -322,6 +322,16 @@ pub struct ObjQueryKeyReply {
     pub reach: Option<Reach>,
 }
 
+/// The body of the reply to an [`ObjQueryKeyRequest`]. [`ObjQueryKeyReply`] itself can't grow, since it is also within other bodies.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ObjQueryShardReply {
+    /// The answer.
+    pub found: ObjQueryKeyReply,
+    /// The shard has changed lately, and has punched records behind the last one. Set only if the newest end of an array with several
+    /// groups was asked for. Since version 26.
+    pub is_cut: bool,
+}
+
 /// An [`ObjQueryKeyRequest`] without a dkey, for several shards of a target and outside transactions.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ObjQueryManyRequest {

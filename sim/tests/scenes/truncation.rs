@@ -62,3 +62,31 @@ fn a_read_beside_truncations_finds_no_hole() {
         join(rewrite, join_all(readers)).await;
     });
 }
+
+/// Aim: a sparse file that is cut within its hole never seems to end with its data, though the old and the new end are in other groups.
+#[test]
+fn a_size_beside_truncations_is_never_too_small() {
+    const LEAST_CHUNKS: u64 = 20;
+    Scene::play(3, 1, "SX", async |scene| {
+        let (context, is_over) = (&scene.client.context, Cell::new(false));
+        let array = scene.open_file(1000, CHUNK_BYTES);
+        fill(scene, &array).await;
+        let cut =
+            async |chunks| array.set_size(context, View::Newest, chunks * CHUNK_BYTES).await.expect("a truncation");
+        cut(300).await;
+        let shrink = async {
+            for chunks in (LEAST_CHUNKS..300).rev() {
+                cut(chunks).await;
+            }
+            is_over.set(true);
+        };
+        let readers = (0..8).map(async |_| {
+            let array = scene.open_file(1000, CHUNK_BYTES);
+            while !is_over.get() {
+                let size = array.size(context, View::Newest).await.expect("a size");
+                assert!(size >= LEAST_CHUNKS * CHUNK_BYTES, "{size}");
+            }
+        });
+        join(shrink, join_all(readers)).await;
+    });
+}

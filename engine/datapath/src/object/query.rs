@@ -5,13 +5,14 @@ use super::session::{Scope, Session, is_protected};
 use crate::io::reply::decode;
 use crate::io::validate::check_key;
 use crate::xstream::state::Target;
-use daos_common::{Der, Result, flags};
+use daos_common::{Der, Result, flags, hlc};
 use daos_fabric::Incoming;
 use daos_vos::Format;
 use daos_wire as wire;
-use daos_wire::object::ObjQueryKeyReply;
+use daos_wire::object::ObjQueryShardReply;
 use daos_wire::object::{ListKind, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListRequest, ObjQueryKeyRequest};
 use std::rc::Rc;
+use std::time::Duration;
 
 /// Entries in one answer.
 const LIMIT_MAX: u32 = 16 * 1024;
@@ -25,6 +26,10 @@ const GET_DKEY: u64 = 4;
 const GET_AKEY: u64 = 8;
 /// `DAOS_GET_RECX`.
 const GET_RECX: u64 = 16;
+/// What asks for the end of an array.
+const GET_END: u64 = daos_vos::GET_MAX | GET_DKEY | GET_RECX;
+/// For this long after a truncation's epoch, a client may have asked the array's other groups before its commit.
+const CUT_TIME: Duration = Duration::from_secs(10);
 /// Every `DAOS_GET_*` bit.
 const GET_ALL: u64 = 31;
 
@@ -71,7 +76,7 @@ pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<wire:
     wire::encode_short(&reply)
 }
 
-pub(super) async fn answer(target: &Rc<Target>, request: &ObjQueryKeyRequest) -> Result<ObjQueryKeyReply> {
+pub(super) async fn answer(target: &Rc<Target>, request: &ObjQueryKeyRequest) -> Result<ObjQueryShardReply> {
     if request.what & !GET_ALL != 0 {
         return Err(Der::INVAL.err(format!("unknown query bits {:#x}", request.what)));
     }
@@ -88,6 +93,12 @@ pub(super) async fn answer(target: &Rc<Target>, request: &ObjQueryKeyRequest) ->
     let scope = if whole { Scope::Object } else { Scope::Dkey(&request.dkey) };
     let (epoch, _) = session.read_epoch(target, &request.header, scope).await?;
     let mut reply = session.cont.query_key(session.oid, epoch, request.what, &request.dkey, &request.akey)?;
+    let is_cut = request.what == GET_END
+        && request.header.epoch == 0
+        && request.dkey.is_empty()
+        && session.oid.oid.groups() > 1
+        && hlc::to_unix(reply.max_epoch) + CUT_TIME > hlc::to_unix(target.clock.now())
+        && session.cont.is_cut(session.oid, &request.akey, &reply)?;
     let is_snapshot = request.header.epoch == epoch && request.header.flags & flags::IN_TRANSACTION == 0;
     let is_stored = is_snapshot && session.history.may_be_snapshot(epoch);
     // Format 8 has to search for them, so it does only where they are used.
@@ -112,7 +123,7 @@ pub(super) async fn answer(target: &Rc<Target>, request: &ObjQueryKeyRequest) ->
     reply.reach =
         Some(if is_final { session.cont.reach(session.oid)? } else { session.files(target).reach(session.oid)? });
     session.shard.traffic.queried();
-    Ok(reply)
+    Ok(ObjQueryShardReply { found: reply, is_cut })
 }
 
 /// Makes the anchor at which a listing begins at a key.

@@ -108,7 +108,7 @@ pub(super) async fn query_many(target: &Rc<Target>, incoming: &Incoming) -> Resu
         let flags = if oid.oid.is_head() { flags::IN_HEAD } else { 0 };
         request.header = ObjHeader { oid, flags, ..request.header };
         summaries.push(match query::answer(target, &request).await {
-            Ok(found) => Summary::Found(found.into()),
+            Ok(reply) => Summary::Found(reply.found.into()),
             Err(error) if Refusal::Promoted.matches(&error) => Summary::Moved,
             Err(error) if Refusal::Unrecorded.matches(&error) => Summary::Untold,
             Err(error) if summaries.is_empty() => return Err(error),

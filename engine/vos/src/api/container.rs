@@ -18,7 +18,7 @@ use crate::ops::list::{Request, key_anchor, list};
 use crate::ops::locate::{DkeyName, Flags};
 use crate::ops::pin::Fetch;
 use crate::ops::punch::Punch;
-use crate::ops::query::Query;
+use crate::ops::query::{GET_DKEY, GET_MAX, GET_RECX, Query};
 use crate::ops::resend::ResendTable;
 use crate::ops::rows::{self, Rows};
 use crate::ops::times::Origin;
@@ -181,6 +181,16 @@ impl VosCont {
     ) -> Result<ObjQueryKeyReply> {
         let (what, name) = (Flags(what), DkeyName { oid, dkey });
         self.inner.read(&self.cont, |mem| Query { mem, what, name, akey }.answer(&self.cont, Hlc(epoch)))
+    }
+
+    /// Whether the array `akey` has punched records behind its `last` extent, which [`VosCont::query_key`] has just found. Aggregation
+    /// removes them.
+    ///
+    /// # Errors
+    /// As that.
+    pub fn is_cut(&self, oid: UnitOid, akey: &[u8], last: &ObjQueryKeyReply) -> Result<bool> {
+        let (what, name) = (Flags(GET_MAX | GET_DKEY | GET_RECX), DkeyName { oid, dkey: &[] });
+        self.inner.read(&self.cont, |mem| Query { mem, what, name, akey }.is_cut(&self.cont, last))
     }
 
     /// Goes on counting the records that the array `akey` holds at `epoch`, over all dkeys, for about `steps` dkeys or

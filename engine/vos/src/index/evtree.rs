@@ -227,7 +227,7 @@ impl Array {
     }
 
     /// The highest end of an extent that begins below `limit`, but at most that; 0 if there is none.
-    pub(super) fn end_below(&self, mem: &impl Mem, limit: u64) -> Result<u64> {
+    pub(crate) fn end_below(&self, mem: &impl Mem, limit: u64) -> Result<u64> {
         let mut search = HighestEnd { limit, best: 0 };
         self.tree.walk(mem, &mut search).map(|()| search.best)
     }

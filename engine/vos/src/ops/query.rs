@@ -50,6 +50,19 @@ impl Query<'_> {
         Ok(reply)
     }
 
+    /// Whether the array has records behind those of the answer to this query, which must then be punched ones.
+    pub(crate) fn is_cut(&self, cont: &ContState, answer: &ObjQueryKeyReply) -> Result<bool> {
+        let (mem, mut end) = (self.mem, 0);
+        let Some(object) = cont.cached_object(mem, self.name.oid)? else { return Ok(false) };
+        let has_records = |dkey| {
+            let akey = object.dkey(mem, dkey)?.find_akey(mem, self.akey)?;
+            end = akey.as_ref().and_then(Akey::array).map_or(Ok(0), |array| array.end_below(mem, u64::MAX))?;
+            Ok(end != 0)
+        };
+        let dkey = self.first_key(&object.dkeys, None, has_records)?;
+        Ok(dkey != answer.dkey || end > answer.recx.map_or(0, |last| last.idx.saturating_add(last.nr)))
+    }
+
     fn check(&self) -> Result<()> {
         let (what, oid) = (self.what, self.name.oid.oid);
         if what.0 == 0 {
